@@ -2,7 +2,7 @@
 // Command line -> what `plan` does. The commands are in cli/; only they print or set an exit status.
 
 import { CommanderError } from 'commander';
-import { reportFailure, watchOutput, watchSignals } from './cli/ending.ts';
+import { reportFailure, watchOutput, watchSignals } from './cli/exit.ts';
 import { program } from './cli/program.ts';
 
 watchOutput();

@@ -8,17 +8,17 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { bundle, planText } from '../compiler/bundle/bundle.ts';
-import { deliver } from '../compiler/bundle/deliver.ts';
-import { planAll } from '../compiler/compile.ts';
-import { formatDiagnostics } from '../compiler/diagnostic-text.ts';
-import type { EmittedFile } from '../compiler/emit/script.ts';
+import { emitBundle, serializePlan } from '../compiler/bundle/bundle.ts';
+import { deliverBundle } from '../compiler/bundle/deliver.ts';
+import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
+import type { EmittedFile } from '../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../compiler/emit/templates.ts';
-import { parse } from '../compiler/inventory/parse.ts';
-import { canonical, planDigest } from '../compiler/plan/digest.ts';
+import { parseInventory } from '../compiler/inventory/parse.ts';
+import { buildPlans } from '../compiler/pipeline/compile.ts';
+import { planDigest, toCanonicalJson } from '../compiler/plan/digest.ts';
 import type { Plan } from '../compiler/plan/ir.ts';
 import { readPlan } from '../compiler/plan/read.ts';
-import { sha256 } from '../compiler/sha256.ts';
+import { sha256 } from '../compiler/util/sha256.ts';
 import { inventoryText, type World } from './compiler/world.ts';
 import { fc } from './tools/property.ts';
 
@@ -257,7 +257,7 @@ test('mutated inventories', { timeout: limit }, async () => {
       fc.constantFrom(null, null, null, null, 's-1', 's-2', 'host-1', 'nobody'),
       async (base, mutations, slip, lost) => {
         const text = slipped(JSON.stringify(mutated(base, mutations), null, 2) ?? 'null', slip);
-        const parsed = parse(text, 'fuzz.json', lost === null ? [] : [lost]);
+        const parsed = parseInventory(text, 'fuzz.json', lost === null ? [] : [lost]);
         expectReadable(parsed.diagnostics, text);
         if (!parsed.ok) {
           expect(parsed.diagnostics.length).toBeGreaterThan(0);
@@ -268,16 +268,16 @@ test('mutated inventories', { timeout: limit }, async () => {
         const inventory = sha256(JSON.stringify(parsed.inventory));
         if (planned.has(inventory)) return;
         planned.add(inventory);
-        const plans = planAll(parsed.inventory);
+        const plans = buildPlans(parsed.inventory);
         const [plan] = plans;
         if (plan === undefined) throw new Error('accepted, and no plan');
-        expect(readPlan(planText(plan), 'plan.json').ok).toBe(true);
+        expect(readPlan(serializePlan(plan), 'plan.json').ok).toBe(true);
         // A bundle takes ten times as long as all of this, so only those with something new in them.
         const features = featuresOf(plan).filter((each) => !seen.has(each));
         if (features.length === 0 && planned.size % 50 !== 0) return;
         for (const each of features) seen.add(each);
         emitted += 1;
-        const files = [...bundle(plans, text, templates)];
+        const files = [...emitBundle(plans, text, templates)];
         expect(files.flatMap(unquotedMarks)).toEqual([]);
         if (files.some((file) => file.path.endsWith('.sh') && file.text.includes(mark)))
           marked += 1;
@@ -302,7 +302,7 @@ test('mutated inventories', { timeout: limit }, async () => {
 async function expectComplete(files: readonly EmittedFile[]): Promise<void> {
   const directory = join(place, 'out');
   const checks = { enabled: false, shellcheck: null, required: false, progress: () => {} };
-  const { exit } = await deliver(files, { directory, compareOnly: false }, checks);
+  const { exit } = await deliverBundle(files, { directory, compareOnly: false }, checks);
   expect(exit).toBe(0);
   const [out, replaced = 'out.replaced-1', ...more] = readdirSync(place);
   expect([out, replaced, ...more]).toEqual(['out', 'out.replaced-1']);
@@ -322,16 +322,16 @@ function withoutChoices(text: string): string {
     cluster: { ...cluster, notes: null, before: null, hosts },
     recovery: { ...recovery, because: null },
   };
-  return canonical({ ...rest, ...values });
+  return toCanonicalJson({ ...rest, ...values });
 }
 
 test('mutated plans: refused, whatever their digest; and the same plan is not', {
   timeout: limit,
 }, () => {
   const plans = inventories.flatMap((text) => {
-    const parsed = parse(text, 'base.json');
+    const parsed = parseInventory(text, 'base.json');
     if (!parsed.ok) throw new Error('a base is refused');
-    return planAll(parsed.inventory).slice(0, 1).map(planText);
+    return buildPlans(parsed.inventory).slice(0, 1).map(serializePlan);
   });
   for (const plan of plans) expect(readPlan(plan, 'base.json').ok).toBe(true);
   const codes = new Map<string, number>();
@@ -349,7 +349,7 @@ test('mutated plans: refused, whatever their digest; and the same plan is not', 
         const text = slipped(JSON.stringify(plan), slip);
         const read = readPlan(text, 'fuzz.json');
         if (read.ok) {
-          expect(readPlan(planText(read.plan), 'fuzz.json')).toEqual(read);
+          expect(readPlan(serializePlan(read.plan), 'fuzz.json')).toEqual(read);
           // Of another release only the inventory is read, and compiled again.
           const { format, compiler } = JSON.parse(text) as Plan;
           if (

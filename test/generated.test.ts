@@ -9,9 +9,9 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { which } from 'zx/core';
 import { checkSyntax } from '../compiler/check/bash.ts';
-import { lint } from '../compiler/check/shellcheck.ts';
-import { formatDiagnostics } from '../compiler/diagnostic-text.ts';
-import { isRecoveryScript, withoutValues } from '../compiler/emit/parts.ts';
+import { lintScripts } from '../compiler/check/shellcheck.ts';
+import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
+import { isRecoveryScript, stripValues } from '../compiler/emit/parts.ts';
 import { examples, stale, writeBundles } from './goldens.ts';
 
 vi.setConfig({ testTimeout: 600_000 });
@@ -37,7 +37,7 @@ const scripts = everyScript.filter(({ text }) => isRecoveryScript(text));
 /** One script of each kind: those that differ in values only are alike to ShellCheck and shfmt. */
 function shapes(): readonly Script[] {
   const found = new Map<string, Script>();
-  for (const script of scripts) found.set(withoutValues(script.text), script);
+  for (const script of scripts) found.set(stripValues(script.text), script);
   return [...found.values()];
 }
 
@@ -96,7 +96,7 @@ test('every function a script calls is defined in it', () => {
 });
 
 test('ShellCheck finds nothing', async () => {
-  const { linter, findings } = await lint(
+  const { linter, findings } = await lintScripts(
     bundles,
     everyScript.map(({ path }) => path),
     { given: null, complete: true },
@@ -131,7 +131,7 @@ describe('other releases of ShellCheck find nothing either', () => {
     expect(existsSync(given), 'test/prerequisites.sh downloads it').toBe(true);
     const review = everyScript.filter(({ text }) => !isRecoveryScript(text)).slice(0, 1);
     const paths = [...shapes(), ...review].map(({ path }) => path);
-    const { linter, findings } = await lint(bundles, paths, { given, complete: true });
+    const { linter, findings } = await lintScripts(bundles, paths, { given, complete: true });
     expect(linter).toMatchObject({ found: true, version });
     expect(formatDiagnostics(findings, { colour: false })).toBe('');
   });

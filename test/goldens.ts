@@ -14,18 +14,18 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { bundle } from '../compiler/bundle/bundle.ts';
-import { compare } from '../compiler/bundle/compare.ts';
+import { emitBundle } from '../compiler/bundle/bundle.ts';
+import { compareBundle } from '../compiler/bundle/compare.ts';
+import { buildCommandModel } from '../compiler/cli/command-model.ts';
 import { manual } from '../compiler/cli/manual.ts';
 import { program } from '../compiler/cli/program.ts';
-import { surfaceOf } from '../compiler/cli/surface.ts';
-import { planAll } from '../compiler/compile.ts';
-import type { Diagnostic } from '../compiler/diagnostic.ts';
-import { formatDiagnostics } from '../compiler/diagnostic-text.ts';
-import type { EmittedFile } from '../compiler/emit/script.ts';
+import type { Diagnostic } from '../compiler/diagnostics/diagnostic.ts';
+import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
+import type { EmittedFile } from '../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../compiler/emit/templates.ts';
-import { parse } from '../compiler/inventory/parse.ts';
+import { parseInventory } from '../compiler/inventory/parse.ts';
 import { inventorySchema } from '../compiler/inventory/schema.ts';
+import { buildPlans } from '../compiler/pipeline/compile.ts';
 import { keysPage } from './keys.ts';
 
 /** Where the examples live. */
@@ -73,14 +73,14 @@ function pageOf({ path, text }: EmittedFile): EmittedFile {
 /** The files an example's inventory gives now. Throws where the inventory is refused. */
 export async function bundleOf(example: string): Promise<readonly EmittedFile[]> {
   const text = readFileSync(join(generated, example, 'inventory.json'), 'utf8');
-  const parsed = parse(text, `generated/${example}/inventory.json`);
+  const parsed = parseInventory(text, `generated/${example}/inventory.json`);
   if (!parsed.ok) throw new Error(formatDiagnostics(parsed.diagnostics, { colour: false }));
-  return [...bundle(planAll(parsed.inventory), text, loadTemplates())];
+  return [...emitBundle(buildPlans(parsed.inventory), text, loadTemplates())];
 }
 
 /** What is stale, missing or left over in an example's folder. */
 export async function stale(example: string): Promise<readonly Diagnostic[]> {
-  return compare(join(generated, example), await committedOf(example));
+  return compareBundle(join(generated, example), await committedOf(example));
 }
 
 function replace(folder: string, files: readonly EmittedFile[]): void {
@@ -103,7 +103,7 @@ const documents: Readonly<Record<string, () => string>> = {
   'inventory.md': keysPage,
   'inventory.schema.json': () => `${JSON.stringify(inventorySchema(), null, 2)}\n`,
   // Committed so that a package can be made without the dependencies.
-  'plan.1': () => manual(surfaceOf(program())),
+  'plan.1': () => manual(buildCommandModel(program())),
 };
 
 /** The documents that are missing or not what is generated now. */

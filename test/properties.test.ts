@@ -2,11 +2,11 @@
 
 import { spawnSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
-import { bundle, planText } from '../compiler/bundle/bundle.ts';
-import { planAll } from '../compiler/compile.ts';
+import { emitBundle, serializePlan } from '../compiler/bundle/bundle.ts';
+import type { HostState } from '../compiler/cluster/hosts.ts';
 import { loadTemplates, sh } from '../compiler/emit/templates.ts';
-import type { HostState } from '../compiler/hosts.ts';
-import { parse } from '../compiler/inventory/parse.ts';
+import { parseInventory } from '../compiler/inventory/parse.ts';
+import { buildPlans } from '../compiler/pipeline/compile.ts';
 import type { Plan, Role, Script } from '../compiler/plan/ir.ts';
 import { readPlan } from '../compiler/plan/read.ts';
 import { inventoryText, type World } from './compiler/world.ts';
@@ -49,9 +49,9 @@ const worlds: fc.Arbitrary<World> = fc
   });
 
 function plansOf(text: string): readonly Plan[] {
-  const parsed = parse(text, 'world.json');
+  const parsed = parseInventory(text, 'world.json');
   if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
-  return planAll(parsed.inventory);
+  return buildPlans(parsed.inventory);
 }
 
 function everyPlan(check: (plan: Plan) => void, runs: number): void {
@@ -66,7 +66,7 @@ function everyPlan(check: (plan: Plan) => void, runs: number): void {
 test('the order of hosts in the inventory changes no byte but those of its copy', () => {
   const copies = /(^|\/)(inventory\.json|SHA256SUMS)$/u;
   const files = (text: string) =>
-    [...bundle(plansOf(text), text, templates)].filter(({ path }) => !copies.test(path));
+    [...emitBundle(plansOf(text), text, templates)].filter(({ path }) => !copies.test(path));
   fc.assert(
     fc.property(worlds, fc.integer(), (world, seed) => {
       const shuffled = inventoryText(
@@ -85,9 +85,11 @@ test('the order of hosts in the inventory changes no byte but those of its copy'
 
 test('compile gives what emit gives from the plan alone', () => {
   everyPlan((plan) => {
-    const read = readPlan(planText(plan), 'plan.json');
+    const read = readPlan(serializePlan(plan), 'plan.json');
     if (!read.ok) throw new Error(read.diagnostics.map(({ what }) => what).join('; '));
-    expect([...bundle([read.plan], null, templates)]).toEqual([...bundle([plan], null, templates)]);
+    expect([...emitBundle([read.plan], null, templates)]).toEqual([
+      ...emitBundle([plan], null, templates),
+    ]);
   }, 10);
 });
 

@@ -1,17 +1,17 @@
 // Plans -> the files of a bundle, one at a time; SHA256SUMS in the format of coreutils comes last.
 
-import { type Diagnostic, diagnostic } from '../diagnostic.ts';
-import { type Page, readPage } from '../emit/parts.ts';
-import { emitRecover } from '../emit/recover.ts';
-import { reviewer } from '../emit/review.ts';
-import { emitChoice, emitRunbook, runbookView } from '../emit/runbook.ts';
-import { emitRunbookHtml } from '../emit/runbook-html.ts';
-import { type EmittedFile, scriptEmitter } from '../emit/script.ts';
+import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { type ScriptSummary, summarizeScript } from '../emit/parts.ts';
+import { createReviewEmitter } from '../emit/review/checklist.ts';
+import { emitRunbookHtml } from '../emit/runbook/html.ts';
+import { buildRunbookView, emitChoice, emitRunbook } from '../emit/runbook/runbook.ts';
+import { emitRecover } from '../emit/scripts/recover.ts';
+import { createScriptEmitter, type EmittedFile } from '../emit/scripts/script.ts';
 import type { Templates } from '../emit/templates.ts';
 import { emitTriage } from '../emit/triage.ts';
 import type { Plan } from '../plan/ir.ts';
-import { sha256 } from '../sha256.ts';
 import { type ToolFile, toolPath } from '../tools/tool.ts';
+import { sha256 } from '../util/sha256.ts';
 
 /** The manifest of a bundle: `<sha256>  <path>` for every other file, sorted by path. */
 export const manifestName = 'SHA256SUMS';
@@ -26,7 +26,7 @@ export type Files = Iterable<EmittedFile>;
 export type Contents = Iterable<EmittedFile | ToolFile>;
 
 /** The bytes of a file as it is written. */
-export function bytesOf(file: EmittedFile | ToolFile): Buffer {
+export function getFileBytes(file: EmittedFile | ToolFile): Buffer {
   if ('text' in file) return Buffer.from(file.text);
   const { buffer, byteOffset, byteLength } = file.bytes;
   return Buffer.from(buffer, byteOffset, byteLength);
@@ -47,23 +47,23 @@ export function* withTools(
  *
  * @param inventory text of the inventory, or null if only the plan is known
  */
-export function bundle(
+export function emitBundle(
   plans: readonly Plan[],
   inventory: string | null,
   templates: Templates,
 ): Files {
   const [plan] = plans;
   if (plan === undefined) throw new Error('a bundle without a plan');
-  if (plan.quorum.verdict === 'lost') return planBundle(plan, inventory, templates);
+  if (plan.quorum.verdict === 'lost') return emitPlanBundle(plan, inventory, templates);
   return summed(candidates(plans, inventory, templates), toolSums(plan));
 }
 
 /** The bundle of a single plan. */
-export function planBundle(plan: Plan, inventory: string | null, templates: Templates): Files {
+export function emitPlanBundle(plan: Plan, inventory: string | null, templates: Templates): Files {
   return summed(planFiles(plan, inventory, templates), toolSums(plan));
 }
 
-function toolSums({ tools = [] }: Plan): readonly Sum[] {
+function toolSums({ tools = [] }: Plan): readonly ManifestEntry[] {
   return tools.map((tool) => ({ path: toolPath(tool), sha256: tool.sha256 }));
 }
 
@@ -75,7 +75,7 @@ function* candidates(
   yield { path: 'README.md', mode: 0o644, text: emitChoice(plans, templates) };
   if (inventory !== null) yield inventoryFile(inventory);
   const [first] = plans as readonly [Plan];
-  const reviewed = reviewer();
+  const reviewed = createReviewEmitter();
   yield* emitTriage(first, templates).map(reviewed.add);
   for (const plan of plans) {
     // The tools are there once, next to the folders.
@@ -91,19 +91,19 @@ function* planFiles(
   inventory: string | null,
   templates: Templates,
 ): Generator<EmittedFile> {
-  yield { path: 'plan.json', mode: 0o644, text: planText(plan) };
+  yield { path: 'plan.json', mode: 0o644, text: serializePlan(plan) };
   if (inventory !== null) yield inventoryFile(inventory);
-  const emitScript = scriptEmitter(plan, templates);
-  const pages = new Map<string, Page>();
-  const reviewed = reviewer();
+  const emitScript = createScriptEmitter(plan, templates);
+  const pages = new Map<string, ScriptSummary>();
+  const reviewed = createReviewEmitter();
   for (const script of plan.scripts) {
     const file = reviewed.add(emitScript(script));
-    pages.set(script.path, readPage(file.text));
+    pages.set(script.path, summarizeScript(file.text));
     yield file;
   }
   yield reviewed.add(emitRecover(plan, templates));
   yield* emitTriage(plan, templates).map(reviewed.add);
-  const runbook = runbookView(plan, pages);
+  const runbook = buildRunbookView(plan, pages);
   yield { path: 'RUNBOOK.md', mode: 0o644, text: emitRunbook(runbook, templates) };
   yield { path: 'RUNBOOK.html', mode: 0o644, text: emitRunbookHtml(runbook, templates) };
   const title = `recovery of cluster ${plan.cluster.name} on ${plan.recovery.host}`;
@@ -111,7 +111,7 @@ function* planFiles(
 }
 
 /** The text of plan.json. */
-export function planText(plan: Plan): string {
+export function serializePlan(plan: Plan): string {
   return `${JSON.stringify(plan, null, 2)}\n`;
 }
 
@@ -121,8 +121,8 @@ function inventoryFile(text: string): EmittedFile {
   return { path: 'inventory.json', mode: 0o644, text: lines.endsWith('\n') ? lines : `${lines}\n` };
 }
 
-function* summed(files: Files, tools: readonly Sum[]): Generator<EmittedFile> {
-  const sums: Sum[] = [...tools];
+function* summed(files: Files, tools: readonly ManifestEntry[]): Generator<EmittedFile> {
+  const sums: ManifestEntry[] = [...tools];
   for (const file of files) {
     sums.push({ path: file.path, sha256: sha256(file.text) });
     yield file;
@@ -131,13 +131,13 @@ function* summed(files: Files, tools: readonly Sum[]): Generator<EmittedFile> {
 }
 
 /** One line of a manifest. */
-export interface Sum {
+export interface ManifestEntry {
   readonly path: string;
   readonly sha256: string;
 }
 
 /** The text of a manifest, sorted by path. */
-function manifestText(sums: readonly Sum[]): string {
+function manifestText(sums: readonly ManifestEntry[]): string {
   const sorted = [...sums].sort((a, b) => (a.path < b.path ? -1 : 1));
   return sorted.map(({ path, sha256 }) => `${sha256}  ${path}\n`).join('');
 }
@@ -146,8 +146,8 @@ function manifestText(sums: readonly Sum[]): string {
  * The lines of a manifest, or null if it is not one of ours. Paths that leave the directory are not
  * accepted.
  */
-export function readManifest(text: string): readonly Sum[] | null {
-  const sums: Sum[] = [];
+export function readManifest(text: string): readonly ManifestEntry[] | null {
+  const sums: ManifestEntry[] = [];
   for (const line of text.split('\n').slice(0, -1)) {
     const [, sha256, path] = /^([0-9a-f]{64}) {2}([^\\\r]+)$/u.exec(line) ?? [];
     if (sha256 === undefined || path === undefined || !staysInside(path)) return null;
@@ -162,9 +162,9 @@ function staysInside(path: string): boolean {
 }
 
 /** Why no file of a bundle is as compiled, if its SHA256SUMS has Windows line ends; null if it has not. */
-export function copiedAsText(name: string, manifest: string): Diagnostic | null {
+export function checkLineEndings(name: string, manifest: string): Diagnostic | null {
   if (!manifest.includes('\r\n')) return null;
-  return diagnostic('BUN045', name, {
+  return createDiagnostic('BUN045', name, {
     what: `${manifestName} of ${name} has Windows line ends`,
     why: 'The bundle was copied as text, which changes every file.',
     remedy: 'Copy it again without conversion, such as in an archive of "plan pack".',

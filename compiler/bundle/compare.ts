@@ -2,9 +2,9 @@
 
 import { readFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { adviser, type Diagnostic } from '../diagnostic.ts';
-import { canonical } from '../plan/digest.ts';
-import { bytesOf, type Contents, copiedAsText, manifestName } from './bundle.ts';
+import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { toCanonicalJson } from '../plan/digest.ts';
+import { type Contents, checkLineEndings, getFileBytes, manifestName } from './bundle.ts';
 import { modeAdvice, modeFaults } from './modes.ts';
 import { entries, isDirectory, isFile, modeOf } from './tree.ts';
 
@@ -12,7 +12,7 @@ import { entries, isDirectory, isFile, modeOf } from './tree.ts';
 export type OnDifference = (path: string, found: Buffer | null, expected: Buffer | null) => void;
 
 /** How a directory differs from the files: missing, changed, extra or with another mode. */
-export function compare(
+export function compareBundle(
   target: string,
   files: Contents,
   onDifference: OnDifference = () => {},
@@ -22,7 +22,7 @@ export function compare(
     return [problem('BUN017', target, `${target} ${isFile(place) ? 'is a file' : 'is not there'}`)];
   }
   const sums = join(place, manifestName);
-  const asText = copiedAsText(target, isFile(sums) ? readFileSync(sums, 'utf8') : '');
+  const asText = checkLineEndings(target, isFile(sums) ? readFileSync(sums, 'utf8') : '');
   if (asText !== null) return [asText];
   const expected = new Set<string>();
   const differences: Diagnostic[] = [];
@@ -32,7 +32,7 @@ export function compare(
     expected.add(file.path);
     const path = join(place, file.path);
     const found = isFile(path) ? readFileSync(path) : null;
-    const wanted = bytesOf(file);
+    const wanted = getFileBytes(file);
     if (found !== null) modes.set(file.path, modeOf(path));
     if (found?.equals(wanted)) continue;
     onDifference(file.path, found, wanted);
@@ -67,13 +67,13 @@ function isOnlyLayout(path: string, text: string, found: Buffer): boolean {
   }
   if (basename(path) !== 'inventory.json') return false;
   try {
-    return canonical(JSON.parse(found.toString())) === canonical(JSON.parse(text));
+    return toCanonicalJson(JSON.parse(found.toString())) === toCanonicalJson(JSON.parse(text));
   } catch {
     return false;
   }
 }
 
-const problem = adviser({
+const problem = createDiagnosticFactory({
   BUN010: ['The bundle is incomplete.', 'Compile to a new directory and compare.'],
   BUN011: [
     'The reviewed file is not what this inventory and this compiler produce.',

@@ -3,19 +3,19 @@
 import { resolve } from 'node:path';
 import type { Checked, Checks } from '../check/check.ts';
 import type { Linter } from '../check/shellcheck.ts';
-import { type Diagnostic, diagnostic, hasErrors } from '../diagnostic.ts';
+import { createDiagnostic, type Diagnostic, hasErrors } from '../diagnostics/diagnostic.ts';
 import { isRecoveryScript } from '../emit/parts.ts';
-import { shellWord } from '../inventory/kind.ts';
-import { membersOf } from '../members.ts';
+import { quoteShellWord } from '../inventory/file-type.ts';
+import { getErrorCode, getErrorMessage, isSystemError } from '../io/read.ts';
 import { formatNumber, planFormat } from '../plan/format.ts';
-import { sha256 } from '../sha256.ts';
-import { codeOf, isRefusal, messageOf } from '../text.ts';
-import { version } from '../version.ts';
+import { asRecord } from '../util/objects.ts';
+import { sha256 } from '../util/sha256.ts';
+import { getVersion } from '../util/version.ts';
 import { type Contents, manifestName } from './bundle.ts';
-import { compare } from './compare.ts';
-import { plansIn, type ScriptHosts, scriptsElsewhere } from './mark.ts';
-import { openWork, type Work } from './work.ts';
-import { type Published, publish, stage, unfitPlace } from './write.ts';
+import { compareBundle } from './compare.ts';
+import { findPlans, type ScriptHosts, scriptsElsewhere } from './detect.ts';
+import { openStagingArea, type StagingArea } from './staging.ts';
+import { checkDestination, type Published, publishBundle, stageFiles } from './write.ts';
 
 /** Where a bundle goes: written to a directory, or compared with the one that is there. */
 export interface Destination {
@@ -51,7 +51,7 @@ export interface DeliveredBundle {
 }
 
 /** Puts the files in their place, or compares them with what is there. */
-export async function deliver(
+export async function deliverBundle(
   files: Contents,
   destination: Destination,
   checks: Checks,
@@ -61,7 +61,7 @@ export async function deliver(
       ? await compared(files, destination)
       : await written(files, destination.directory, checks);
   } catch (error) {
-    if (!isRefusal(error)) throw error;
+    if (!isSystemError(error)) throw error;
     return refused(destination, error);
   }
 }
@@ -70,7 +70,7 @@ async function compared(files: Contents, { directory, diff }: Destination): Prom
   const elsewhere = scriptsElsewhere(directory);
   const counted = counter(files, elsewhere);
   const unified = diff ? (await import('./unified.ts')).unifiedDiff() : null;
-  const differences = compare(directory, counted.files, unified?.add);
+  const differences = compareBundle(directory, counted.files, unified?.add);
   const shown = unified === null ? {} : { diff: unified.text() };
   if (differences.length > 0) {
     const older = compiledByAnother(directory);
@@ -88,34 +88,34 @@ async function compared(files: Contents, { directory, diff }: Destination): Prom
 
 /** Another release makes other files of the same inventory: that is one difference, not a hundred. */
 function compiledByAnother(directory: string): Diagnostic | null {
-  const [plan] = plansIn(directory).values();
+  const [plan] = findPlans(directory).values();
   if (plan === undefined) return null;
-  const { format, compiler = 'an earlier release' } = membersOf(plan);
-  if (format === planFormat && compiler === version()) return null;
+  const { format, compiler = 'an earlier release' } = asRecord(plan);
+  if (format === planFormat && compiler === getVersion()) return null;
   const isLater = (formatNumber(format) ?? 0) > (formatNumber(planFormat) ?? 0);
-  return diagnostic('BUN020', directory, {
-    what: `${directory} was compiled by ${isLater ? 'a later' : 'an earlier'} release of plan (${compiler}, ${format}), and this is ${version()}`,
+  return createDiagnostic('BUN020', directory, {
+    what: `${directory} was compiled by ${isLater ? 'a later' : 'an earlier'} release of plan (${compiler}, ${format}), and this is ${getVersion()}`,
     why: 'Each release writes other scripts, so the files are not compared one by one.',
-    remedy: `Compile again to another directory. "plan diff ${shellWord(directory)} NEW" shows what changes.`,
+    remedy: `Compile again to another directory. "plan diff ${quoteShellWord(directory)} NEW" shows what changes.`,
   });
 }
 
 async function written(files: Contents, directory: string, checks: Checks): Promise<Delivery> {
-  const unfit = unfitPlace(directory);
+  const unfit = checkDestination(directory);
   if (unfit !== null) return failed(2, [unfit]);
-  const work = openWork(resolve(directory));
+  const work = openStagingArea(resolve(directory));
   try {
     const counted = counter(files);
-    const paths = await stage(work.fresh, counted.files);
+    const paths = await stageFiles(work.fresh, counted.files);
     const { linter, linted, diagnostics } = await check(work, paths, checks);
     if (hasErrors(diagnostics)) {
       const could = diagnostics.some(({ code }) => code === 'CHK011' || code === 'CHK012');
       return failed(could ? 2 : 1, diagnostics);
     }
     // ShellCheck takes seconds: there may be something else now.
-    const late = unfitPlace(directory);
+    const late = checkDestination(directory);
     if (late !== null) return failed(2, [late]);
-    const published = publish(work.fresh, resolve(directory));
+    const published = publishBundle(work.fresh, resolve(directory));
     const delivered = {
       directory,
       ...published,
@@ -132,7 +132,7 @@ async function written(files: Contents, directory: string, checks: Checks): Prom
 
 /** The checks of the scripts as they are staged; loaded only if they are wanted. */
 async function check(
-  { fresh, directory }: Work,
+  { fresh, directory }: StagingArea,
   paths: readonly string[],
   checks: Checks,
 ): Promise<Checked> {
@@ -174,9 +174,9 @@ function failed(exit: 1 | 2, diagnostics: readonly Diagnostic[]): Delivery {
 }
 
 function refused({ directory, compareOnly }: Destination, error: unknown): Delivery {
-  const mount = ['EBUSY', 'EXDEV'].includes(codeOf(error));
-  const found = diagnostic(compareOnly ? 'BUN001' : mount ? 'BUN016' : 'BUN005', directory, {
-    what: `the bundle cannot be ${compareOnly ? 'read' : 'written'}: ${messageOf(error)}`,
+  const mount = ['EBUSY', 'EXDEV'].includes(getErrorCode(error));
+  const found = createDiagnostic(compareOnly ? 'BUN001' : mount ? 'BUN016' : 'BUN005', directory, {
+    what: `the bundle cannot be ${compareOnly ? 'read' : 'written'}: ${getErrorMessage(error)}`,
     why: compareOnly ? 'It cannot be compared.' : 'The directory is unchanged.',
     remedy: mount
       ? 'If this is a mount point, give a directory inside it: --out DIRECTORY.'

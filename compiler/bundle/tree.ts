@@ -2,7 +2,7 @@
 
 import { lstatSync, readdirSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
-import { codeOf } from '../text.ts';
+import { getErrorCode } from '../io/read.ts';
 
 /** The paths of everything in a directory except directories, sorted. */
 export function walk(root: string): readonly string[] {
@@ -26,7 +26,7 @@ function at(path: string): Stats | undefined {
   try {
     return lstatSync(path, { throwIfNoEntry: false });
   } catch (error) {
-    if (codeOf(error) === 'ENOTDIR') return undefined;
+    if (getErrorCode(error) === 'ENOTDIR') return undefined;
     throw error;
   }
 }

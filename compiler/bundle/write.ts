@@ -12,17 +12,17 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, resolve, sep } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { adviser, type Diagnostic } from '../diagnostic.ts';
-import { sha256 } from '../sha256.ts';
-import { bytesOf, type Contents, manifestName } from './bundle.ts';
-import { bundleAround, isBundle } from './mark.ts';
+import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { sha256 } from '../util/sha256.ts';
+import { type Contents, getFileBytes, manifestName } from './bundle.ts';
+import { findEnclosingBundle, isBundle } from './detect.ts';
 import { entries, exists } from './tree.ts';
 
 /** Why no bundle can be put at a place; null if one can. Throws what the file system throws. */
-export function unfitPlace(target: string): Diagnostic | null {
+export function checkDestination(target: string): Diagnostic | null {
   const place = resolve(target);
   if (basename(place) === '') return problem('BUN016', target, 'this is the root directory');
-  const around = bundleAround(place);
+  const around = findEnclosingBundle(place);
   if (around !== null) return problem('BUN006', target, `this is inside of the bundle ${around}`);
   const found = lstatSync(place, { throwIfNoEntry: false });
   if (found === undefined) return null;
@@ -40,7 +40,7 @@ export function unfitPlace(target: string): Diagnostic | null {
     : problem('BUN002', target, `${target} holds ${first} and is not a bundle`);
 }
 
-const problem = adviser({
+const problem = createDiagnosticFactory({
   BUN002: ['plan replaces only bundles.', 'Give an empty or new directory, or one with a bundle.'],
   BUN006: [
     'That bundle would no longer be as reviewed.',
@@ -53,7 +53,7 @@ const problem = adviser({
 });
 
 /** Writes the files to a new directory, and returns their paths. Other work can run in between. */
-export async function stage(fresh: string, files: Contents): Promise<readonly string[]> {
+export async function stageFiles(fresh: string, files: Contents): Promise<readonly string[]> {
   const paths: string[] = [];
   const folders = new Set<string>();
   const makeFolder = (folder: string): void => {
@@ -67,7 +67,7 @@ export async function stage(fresh: string, files: Contents): Promise<readonly st
   for (const file of files) {
     const path = join(fresh, file.path);
     makeFolder(dirname(path));
-    writeFileSync(path, bytesOf(file));
+    writeFileSync(path, getFileBytes(file));
     chmodSync(path, file.mode);
     paths.push(file.path);
     // A signal is heard only between two turns of the event loop.
@@ -92,7 +92,7 @@ export interface Replaced {
 }
 
 /** Renames a staged bundle to its target. A different one that is there is renamed first. */
-export function publish(fresh: string, target: string): Published {
+export function publishBundle(fresh: string, target: string): Published {
   if (exists(target) && isSame(fresh, target)) return { state: 'unchanged', replaced: null };
   mkdirSync(dirname(target), { recursive: true });
   const isReplaced = exists(target) && readdirSync(target).length > 0;

@@ -1,8 +1,8 @@
 // Scripts on disk -> findings of `bash -n`, which reads a script without running it.
 
 import { which } from 'zx/core';
-import { type Diagnostic, diagnostic } from '../diagnostic.ts';
-import { run } from './run.ts';
+import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { runProcess } from '../io/process.ts';
 
 const atOnce = 4;
 const limit = 60_000;
@@ -21,7 +21,7 @@ export async function checkSyntax(
   const bash = await which('bash', { nothrow: true });
   if (bash === null) return [noBash()];
   const options = { cwd: directory, limit };
-  const { stdout } = await run(bash, ['-c', 'echo "$BASH_VERSION"'], options);
+  const { stdout } = await runProcess(bash, ['-c', 'echo "$BASH_VERSION"'], options);
   const version = /^\d+\.\d+/u.exec(stdout)?.[0] ?? 'unknown';
   if (version.localeCompare(oldest, 'en', { numeric: true }) < 0) {
     return `"bash -n" was left out: bash ${version} of this machine cannot read scripts for bash ${oldest} and newer`;
@@ -29,7 +29,7 @@ export async function checkSyntax(
   const findings: Diagnostic[] = [];
   for (let next = 0; next < paths.length; next += atOnce) {
     const some = paths.slice(next, next + atOnce).map(async (path) => {
-      const { status, firstLine } = await run(bash, ['-n', '--', path], options);
+      const { status, firstLine } = await runProcess(bash, ['-n', '--', path], options);
       return status === 0 ? [] : [finding(path, firstLine ?? 'bash reports a syntax error')];
     });
     findings.push(...(await Promise.all(some)).flat());
@@ -40,7 +40,7 @@ export async function checkSyntax(
 function finding(path: string, what: string): Diagnostic {
   const line = /: line ([0-9]+): /u.exec(what)?.[1];
   const position = line === undefined ? null : { line: Number(line), column: 1 };
-  return diagnostic('CHK001', [path, position], {
+  return createDiagnostic('CHK001', [path, position], {
     what,
     why: 'A script with a syntax error runs nothing, or stops halfway.',
     remedy: 'This is a bug in plan. Please report it and attach the inventory.',
@@ -48,7 +48,7 @@ function finding(path: string, what: string): Diagnostic {
 }
 
 function noBash(): Diagnostic {
-  return diagnostic('CHK012', 'bash', {
+  return createDiagnostic('CHK012', 'bash', {
     what: 'bash is not on the PATH',
     why: '"bash -n" checks every script before it is written.',
     remedy: `Install bash ${oldest} or newer.`,

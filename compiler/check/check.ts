@@ -1,8 +1,8 @@
 // Scripts in a directory -> what bash -n and ShellCheck find, and who linted them.
 
-import { type Diagnostic, diagnostic } from '../diagnostic.ts';
+import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { checkSyntax } from './bash.ts';
-import { type Linter, lint } from './shellcheck.ts';
+import { type Linter, lintScripts } from './shellcheck.ts';
 import { unusable } from './tool.ts';
 
 /** How the scripts are checked before they take their place. */
@@ -31,7 +31,7 @@ export async function checkScripts(
   const scripts = paths.filter((path) => path.endsWith('.sh'));
   checks.progress(`Checking the syntax of ${scripts.length} scripts`);
   const syntax = await checkSyntax(directory, scripts);
-  const { linter, findings } = await lint(directory, scripts, {
+  const { linter, findings } = await lintScripts(directory, scripts, {
     given: checks.shellcheck,
     ...(checks.room === undefined ? {} : { room: checks.room }),
     isRequired: checks.required,
@@ -54,7 +54,7 @@ export async function hopeless(shellcheck: string): Promise<Diagnostic | null> {
 }
 
 function notFound(given: string | null, because: string): Diagnostic {
-  return diagnostic('CHK011', given ?? 'shellcheck', {
+  return createDiagnostic('CHK011', given ?? 'shellcheck', {
     what: `no usable ShellCheck (${because})`,
     why: 'The scripts were not linted, so nothing was written.',
     remedy:

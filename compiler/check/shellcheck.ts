@@ -4,9 +4,9 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { availableParallelism, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import * as z from 'zod';
-import { type Diagnostic, diagnostic, sortDiagnostics } from '../diagnostic.ts';
-import { run } from './run.ts';
-import { type ScriptText, sheetsOf } from './sheets.ts';
+import { createDiagnostic, type Diagnostic, sortDiagnostics } from '../diagnostics/diagnostic.ts';
+import { runProcess } from '../io/process.ts';
+import { type ScriptText, sheetsOf } from './shapes.ts';
 import { findTool, type Tool } from './tool.ts';
 
 /** The ShellCheck that was used, or why there is none. */
@@ -19,7 +19,7 @@ export type Linter = (
 };
 
 /** The linter and its findings. */
-export interface Linted {
+export interface LintResult {
   readonly linter: Linter;
   readonly findings: readonly Diagnostic[];
 }
@@ -41,7 +41,7 @@ export interface LintOptions {
 }
 
 /** Lints the scripts at these paths of a directory, on every processor. */
-export async function lint(
+export async function lintScripts(
   directory: string,
   paths: readonly string[],
   {
@@ -52,7 +52,7 @@ export async function lint(
     isRequired = false,
     progress = () => {},
   }: LintOptions,
-): Promise<Linted> {
+): Promise<LintResult> {
   progress('Looking for ShellCheck');
   const tool = await findTool(given, isRequired);
   if (typeof tool === 'string') return { linter: { found: false, because: tool }, findings: [] };
@@ -149,7 +149,7 @@ async function findingsOf(
   limit: number,
 ): Promise<readonly Diagnostic[] | string> {
   const args = ['--norc', '--format=json1', '--severity=style', '--', ...paths];
-  const ran = await run(tool.command, args, { cwd: directory, limit });
+  const ran = await runProcess(tool.command, args, { cwd: directory, limit });
   const { stdout, failure, status } = ran;
   // 0 is no finding and 1 is some; with any other status, files were not read.
   if (failure !== null || status === null || status > 1) {
@@ -160,7 +160,7 @@ async function findingsOf(
   return comments.map((comment) => {
     const { file, line, column, endLine, endColumn } = comment;
     const end = endLine === line && endColumn !== undefined ? endColumn : column;
-    return diagnostic(
+    return createDiagnostic(
       'CHK002',
       [file, { line, column, end: { line, column: Math.max(column, end) } }],
       {

@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { run } from './run.ts';
+import { runProcess } from '../io/process.ts';
 
 /** A ShellCheck that runs. */
 export interface Tool {
@@ -56,7 +56,7 @@ async function download(isRequired: boolean): Promise<Tool | null> {
   const { mtimeMs: last = 0 } = statSync(failed, { throwIfNoEntry: false }) ?? {};
   if (!isRequired && Date.now() - last < 86_400_000) return null;
   const args = [join(folder, 'shellcheck.js'), '--version'];
-  await run(process.execPath, args, { cwd: folder, limit: isRequired ? 60_000 : 5_000 });
+  await runProcess(process.execPath, args, { cwd: folder, limit: isRequired ? 60_000 : 5_000 });
   const tool = await tried(wrapped(folder));
   if (typeof tool !== 'string') return tool;
   try {
@@ -125,7 +125,10 @@ function wrapperFolder(): string | null {
 
 async function tried(candidate: Candidate): Promise<Tool | string> {
   const { from, command } = candidate;
-  const said = await run(command, ['--version'], { cwd: dirname(command), limit: startLimit });
+  const said = await runProcess(command, ['--version'], {
+    cwd: dirname(command),
+    limit: startLimit,
+  });
   const version = /^version: (.+)$/mu.exec(said.stdout)?.[1];
   if (version === undefined) {
     return `${from}: ${said.failure ?? said.firstLine ?? 'it does not print a version'}`;

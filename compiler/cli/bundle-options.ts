@@ -5,10 +5,10 @@ import { dirname, join } from 'node:path';
 import { type Command, Option } from 'commander';
 import type { Replaced } from '../bundle/write.ts';
 import type { Checks } from '../check/check.ts';
-import type { Outcome } from '../compile.ts';
-import { withoutWords } from '../hosts.ts';
+import { describeAbsentHosts } from '../cluster/hosts.ts';
+import type { CompileResult } from '../pipeline/compile.ts';
 import { once } from './inventory-options.ts';
-import { count, type OutputOptions, outputOptions, print, report } from './output.ts';
+import { type OutputOptions, outputOptions, pluralize, print, printReport } from './output.ts';
 import { progressLine } from './progress.ts';
 
 /** The options of the checks. */
@@ -45,11 +45,11 @@ function checksOf(options: CheckOptions, progress: Checks['progress']): Checks {
 /** Makes a bundle, with a line of progress on a terminal, and prints what became of it. */
 export async function withBundle(
   options: CheckOptions,
-  make: (checks: Checks) => Promise<Outcome>,
+  make: (checks: Checks) => Promise<CompileResult>,
 ): Promise<void> {
   const outcome = await withProgress(options, make);
   const { result } = outcome;
-  if ((await report(outcome, options)) && result !== null) print(bundleWords(result));
+  if ((await printReport(outcome, options)) && result !== null) print(bundleWords(result));
 }
 
 /** Makes something with the checks that the options ask for, and a line of progress on a terminal. */
@@ -83,14 +83,14 @@ function replacedWords({ manifest, keptAs }: Replaced, directory: string): strin
 }
 
 /** What became of a bundle, for people. */
-export function bundleWords(result: NonNullable<Outcome['result']>): string {
+export function bundleWords(result: NonNullable<CompileResult['result']>): string {
   const { directory, files, scripts, plans } = result;
   const lines = plans.flatMap((plan) => [
     plan.quorum,
     `recovery host ${plan.recoveryHost}: ${plan.because}`,
   ]);
   lines.push(
-    `${directory}: ${count(scripts, 'script')}, ${count(files, 'file')}, ${words[result.state]}${withoutWords(result.absent)}`,
+    `${directory}: ${pluralize(scripts, 'script')}, ${pluralize(files, 'file')}, ${words[result.state]}${describeAbsentHosts(result.absent)}`,
   );
   if (result.replaced !== null) lines.push(replacedWords(result.replaced, directory));
   lines.push(

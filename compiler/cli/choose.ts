@@ -1,9 +1,9 @@
 // `plan choose`: the evidence of several hosts, compared; and the bundle of the host that holds the most.
 
 import { Command } from 'commander';
-import type { Choice } from '../choose.ts';
+import type { Choice } from '../pipeline/choose.ts';
 import { bundleWords, type CheckOptions, checkOptions, withProgress } from './bundle-options.ts';
-import { describe } from './help.ts';
+import { setHelp } from './help.ts';
 import {
   commas,
   type InventoryOptions,
@@ -11,7 +11,7 @@ import {
   strictOption,
   toolsOption,
 } from './inventory-options.ts';
-import { print, report, usage } from './output.ts';
+import { exitWithUsage, print, printReport } from './output.ts';
 
 interface ChooseOptions extends CheckOptions, InventoryOptions {
   readonly out?: string;
@@ -31,7 +31,7 @@ export function chooseCommand(): Command {
     .option('--without <ids>', 'leave out hosts whose data cannot be read', commas)
     .option(...toolsOption)
     .option(...strictOption);
-  return describe(checkOptions(command).action(run), {
+  return setHelp(checkOptions(command).action(run), {
     examples: {
       'plan choose evidence-*.json inventory.json': 'which host holds the most?',
       'plan choose evidence-*.json inventory.json --lost host-3 --out recovery':
@@ -50,16 +50,17 @@ async function run(
   const inventory = files.at(-1);
   const evidence = files.slice(0, -1);
   if (inventory === undefined || evidence.length === 0) {
-    usage(command, 'files of evidence are needed, and the inventory after them');
+    exitWithUsage(command, 'files of evidence are needed, and the inventory after them');
   }
   const { lost = [], without = [], strict = false, out, tools = null } = options;
   const destination = out === undefined ? null : { directory: out, compareOnly: false };
   const request = { lost, without, strict, destination, tools, now: Date.now() / 1000 };
-  const { choose } = await import('../choose.ts');
+  const { chooseFromEvidence } = await import('../pipeline/choose.ts');
   const chosen = await withProgress(options, (checks) =>
-    choose(evidence, inventory, request, checks),
+    chooseFromEvidence(evidence, inventory, request, checks),
   );
-  if ((await report(chosen, options)) && chosen.result !== null) print(choiceWords(chosen.result));
+  if ((await printReport(chosen, options)) && chosen.result !== null)
+    print(choiceWords(chosen.result));
 }
 
 /** The comparison and the bundle. Problems are printed as diagnostics. */

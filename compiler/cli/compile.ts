@@ -2,7 +2,7 @@
 
 import { type Command, Option } from 'commander';
 import { type CheckOptions, checkOptions, withBundle } from './bundle-options.ts';
-import { describe } from './help.ts';
+import { setHelp } from './help.ts';
 import {
   type InventoryOptions,
   inventoryCommand,
@@ -10,7 +10,7 @@ import {
   strictOption,
   toolsOption,
 } from './inventory-options.ts';
-import { usage } from './output.ts';
+import { exitWithUsage } from './output.ts';
 
 interface CompileOptions extends CheckOptions, InventoryOptions {
   readonly out?: string;
@@ -37,7 +37,7 @@ export function compileCommand(): Command {
     .option('--diff', 'with --check: show the differences as a unified diff')
     .option(...toolsOption)
     .option(...strictOption);
-  return describe(checkOptions(command).action(run), {
+  return setHelp(checkOptions(command).action(run), {
     examples: {
       'plan compile inventory.json': 'write a bundle to a directory next to the inventory',
       'plan compile inventory.json --lost host-2,host-3 --out recovery': 'declare two losses',
@@ -49,11 +49,11 @@ export function compileCommand(): Command {
 
 async function run(inventory: string, options: CompileOptions, command: Command): Promise<void> {
   const { lost = [], strict = false, out, check, diff = false, tools = null } = options;
-  if (diff && check === undefined) usage(command, '--diff is for --check DIRECTORY');
+  if (diff && check === undefined) exitWithUsage(command, '--diff is for --check DIRECTORY');
   const directory = check ?? out;
   const destination =
     directory === undefined ? null : { directory, compareOnly: check !== undefined, diff };
-  const { compile } = await import('../compile.ts');
+  const { compileFile } = await import('../pipeline/compile.ts');
   const request = { lost, strict, destination, tools };
-  await withBundle(options, (checks) => compile(inventory, request, checks));
+  await withBundle(options, (checks) => compileFile(inventory, request, checks));
 }

@@ -1,7 +1,7 @@
 // `plan completion`: a script with which a shell completes the command line. It starts no program.
 
 import { Argument, Command } from 'commander';
-import { describe } from './help.ts';
+import { setHelp } from './help.ts';
 import { print } from './output.ts';
 
 const shells = ['bash', 'zsh', 'fish'] as const;
@@ -11,7 +11,7 @@ export function completionCommand(): Command {
   const command = new Command('completion')
     .description('Print a script for the completion of commands in a shell.')
     .addArgument(new Argument('<shell>', 'shell that completes').choices(shells));
-  return describe(command.action(run), {
+  return setHelp(command.action(run), {
     examples: {
       'source <(plan completion bash)': 'for this session; put it into ~/.bashrc for all',
       'plan completion zsh >~/.zfunc/_plan': 'in a directory of $fpath',
@@ -21,8 +21,8 @@ export function completionCommand(): Command {
 }
 
 async function run(shell: (typeof shells)[number], _: unknown, command: Command): Promise<void> {
-  const [{ surfaceOf }, { bash, fish, zsh }] = await Promise.all([
-    import('./surface.ts'),
+  const [{ buildCommandModel: surfaceOf }, { bash, fish, zsh }] = await Promise.all([
+    import('./command-model.ts'),
     import('./completion-scripts.ts'),
   ]);
   const write = { bash, zsh, fish }[shell];

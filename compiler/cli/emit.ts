@@ -2,7 +2,7 @@
 
 import { Command } from 'commander';
 import { type CheckOptions, checkOptions, withBundle } from './bundle-options.ts';
-import { describe } from './help.ts';
+import { setHelp } from './help.ts';
 
 interface EmitOptions extends CheckOptions {
   readonly out: string;
@@ -14,13 +14,13 @@ export function emitCommand(): Command {
     .description('Write the bundle again from its plan.json.')
     .argument('<plan>', 'plan.json of a bundle')
     .requiredOption('--out <directory>', 'write the bundle to this directory');
-  return describe(checkOptions(command).action(run), {
+  return setHelp(checkOptions(command).action(run), {
     examples: { 'plan emit recovery/plan.json --out again': 'write the same bundle to again/' },
   });
 }
 
 async function run(file: string, options: EmitOptions): Promise<void> {
-  const { emit } = await import('../compile.ts');
+  const { emitFromPlan } = await import('../pipeline/compile.ts');
   const destination = { directory: options.out, compareOnly: false };
-  await withBundle(options, (checks) => emit(file, destination, checks));
+  await withBundle(options, (checks) => emitFromPlan(file, destination, checks));
 }

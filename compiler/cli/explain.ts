@@ -2,17 +2,24 @@
 
 import { existsSync } from 'node:fs';
 import { Command } from 'commander';
-import { type Code, codes, codesTitled, explain, isCode, similarCodes } from '../codes.ts';
-import type { GuideRow } from '../emit/guide.ts';
-import { describe } from './help.ts';
-import { type OutputOptions, outputOptions, print, report, usage } from './output.ts';
+import {
+  type Code,
+  codes,
+  explainCode,
+  findCodesByTitle,
+  findSimilarCodes,
+  isCode,
+} from '../diagnostics/codes.ts';
+import type { GuideRow } from '../emit/runbook/guide.ts';
+import { setHelp } from './help.ts';
+import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
 /** `plan explain` */
 export function explainCommand(): Command {
   const command = new Command('explain')
     .description('List the diagnostic codes, explain one, or list the steps of a plan.json.')
     .argument('[what]', 'a code such as INV034, a word of its title, or a plan.json file');
-  return describe(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan explain': 'list all codes',
       'plan explain INV034': 'show the page of this code',
@@ -27,24 +34,24 @@ async function run(
   command: Command,
 ): Promise<void> {
   if (what === undefined) return listCodes(options);
-  const page = explain(what);
+  const page = explainCode(what);
   if (page !== null) {
     const code = what.toUpperCase();
     const result = isCode(code) ? { code, ...codes[code] } : null;
-    if (await report({ exit: 0, diagnostics: [], result }, options)) print(page);
+    if (await printReport({ exit: 0, diagnostics: [], result }, options)) print(page);
     return;
   }
   if (what === '-' || existsSync(what)) return explainPlan(what, options);
-  const titled = codesTitled(what);
+  const titled = findCodesByTitle(what);
   const [only, ...others] = titled;
   if (only !== undefined)
     return others.length === 0 ? run(only, options, command) : listCodes(options, titled);
-  const similar = similarCodes(what).map((code) => `\n  ${code} ${codes[code].title}`);
+  const similar = findSimilarCodes(what).map((code) => `\n  ${code} ${codes[code].title}`);
   const hint =
     similar.length === 0
       ? '"plan explain" lists all codes'
       : `did you mean one of these?${similar.join('')}`;
-  usage(command, `"${what}" is neither a diagnostic code nor a file; ${hint}`);
+  exitWithUsage(command, `"${what}" is neither a diagnostic code nor a file; ${hint}`);
 }
 
 async function listCodes(
@@ -55,25 +62,25 @@ async function listCodes(
     const { severity, title } = codes[code];
     return { code, severity, title };
   });
-  if (!(await report({ exit: 0, diagnostics: [], result }, options))) return;
+  if (!(await printReport({ exit: 0, diagnostics: [], result }, options))) return;
   for (const { code, severity, title } of result) {
     print(`${code.padEnd(8)} ${severity.padEnd(8)} ${title}\n`);
   }
 }
 
 async function explainPlan(file: string, options: OutputOptions): Promise<void> {
-  const { readPlanFile } = await import('../compile.ts');
+  const { readPlanFile } = await import('../pipeline/compile.ts');
   const read = await readPlanFile(file);
   if (!read.ok) {
-    await report(read.outcome, options);
+    await printReport(read.outcome, options);
     return;
   }
-  const [{ guideRows }, { loadTemplates }] = await Promise.all([
-    import('../emit/guide.ts'),
+  const [{ buildGuideRows: guideRows }, { loadTemplates }] = await Promise.all([
+    import('../emit/runbook/guide.ts'),
     import('../emit/templates.ts'),
   ]);
   const result = guideRows(read.plan, loadTemplates());
-  if (!(await report({ exit: 0, diagnostics: [], result }, options))) return;
+  if (!(await printReport({ exit: 0, diagnostics: [], result }, options))) return;
   print(`${read.plan.name}: ${read.plan.quorum.words}\n`);
   for (const row of result) print(rowWords(row));
 }

@@ -1,7 +1,7 @@
 // Diagnostics -> workflow commands, which GitHub Actions shows as annotations of the changed lines.
 
-import { visible } from '../characters.ts';
-import type { Diagnostic } from '../diagnostic.ts';
+import type { Diagnostic } from '../diagnostics/diagnostic.ts';
+import { escapeInvisible } from '../util/characters.ts';
 
 /** One line for each diagnostic. */
 export function githubLines(diagnostics: readonly Diagnostic[]): string {
@@ -23,8 +23,8 @@ function line({ severity, code, file, what, why, remedy, ...at }: Diagnostic): s
   };
   const list = Object.entries(properties)
     .filter(([, value]) => value !== null)
-    .map(([key, value]) => `${key}=${property(visible(String(value)))}`);
-  const message = [what, `why: ${why}`, `do: ${remedy}`].map((text) => data(visible(text)));
+    .map(([key, value]) => `${key}=${property(escapeInvisible(String(value)))}`);
+  const message = [what, `why: ${why}`, `do: ${remedy}`].map((text) => data(escapeInvisible(text)));
   const command = severity === 'note' ? 'notice' : severity;
   return `::${command} ${list.join(',')}::${message.join('%0A')}\n`;
 }

@@ -23,14 +23,14 @@ const usual: Exits = { 0: 'success', 1: 'problems found', 2: 'could not run' };
 const described = new WeakMap<Command, Required<Help>>();
 
 /** Adds examples and exit statuses to the help of a command. Returns the command. */
-export function describe(command: Command, help: Help): Command {
+export function setHelp(command: Command, help: Help): Command {
   const complete = { exits: usual, remark: '', ...help };
   described.set(command, complete);
   return command.addHelpText('after', () => afterOptions(complete));
 }
 
 /** What `describe` added to a command. */
-export function helpOf(command: Command): Required<Help> {
+export function getHelp(command: Command): Required<Help> {
   return described.get(command) ?? { examples: {}, exits: usual, remark: '' };
 }
 

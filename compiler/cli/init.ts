@@ -1,15 +1,22 @@
 // `plan init`: an inventory that nobody has to type.
 
 import { Command, Option } from 'commander';
-import { visible } from '../characters.ts';
 import type { Access } from '../init/api.ts';
 import type { Written } from '../init/init.ts';
-import { shellWord } from '../inventory/kind.ts';
-import { known } from '../members.ts';
-import { readInput } from '../text.ts';
-import { version } from '../version.ts';
-import { describe } from './help.ts';
-import { count, type OutputOptions, outputOptions, print, report, usage } from './output.ts';
+import { quoteShellWord } from '../inventory/file-type.ts';
+import { readInput } from '../io/read.ts';
+import { escapeInvisible } from '../util/characters.ts';
+import { omitUndefined } from '../util/objects.ts';
+import { getVersion } from '../util/version.ts';
+import { setHelp } from './help.ts';
+import {
+  exitWithUsage,
+  type OutputOptions,
+  outputOptions,
+  pluralize,
+  print,
+  printReport,
+} from './output.ts';
 import { progressLine } from './progress.ts';
 
 interface InitOptions extends OutputOptions {
@@ -47,7 +54,7 @@ export function initCommand(): Command {
         'write nothing; report what has changed in the cluster since this inventory',
       ).conflicts(['example', 'fromStack', 'cluster', 'out']),
     );
-  return describe(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan init --from http://host-1:3000 --from-stack stack.yaml':
         'ask the API, and read more from the stack file',
@@ -82,48 +89,49 @@ async function run(options: InitOptions, command: Command): Promise<void> {
   } = options;
   const hasSource = from !== undefined || fromHosts !== null || fromStack !== null;
   if (!hasSource && !example) {
-    usage(
+    exitWithUsage(
       command,
       'plan init needs at least one of --from, --from-hosts and --from-stack; or --example',
     );
   }
-  if (example && (hasSource || cluster !== null)) usage(command, '--example stands alone');
+  if (example && (hasSource || cluster !== null)) exitWithUsage(command, '--example stands alone');
   if (from === undefined && [options.cacert, options.cert, options.key].some(Boolean)) {
-    usage(command, '--cacert, --cert and --key are for --from');
+    exitWithUsage(command, '--cacert, --cert and --key are for --from');
   }
   const api = from === undefined ? null : await accessOf(from, options, command);
   if (cluster !== null && !/^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$/u.test(cluster)) {
-    usage(command, '--cluster takes at most 40 lower-case letters, digits and hyphens');
+    exitWithUsage(command, '--cluster takes at most 40 lower-case letters, digits and hyphens');
   }
-  const { compared, init } = await import('../init/init.ts');
+  const { compareInventory, initInventory } = await import('../init/init.ts');
   const line = progressLine();
   if (api !== null) line.show(`Asking ${api.url.origin}`);
-  const writtenBy = `plan init ${version()}`;
+  const writtenBy = `plan init ${getVersion()}`;
   const request = { api, hostsFile: fromHosts, stackFile: fromStack, cluster, out, writtenBy };
   if (options.check !== undefined) {
-    const found = await compared(request, options.check).finally(line.clear);
-    if ((await report(found, options)) && found.exit === 0)
+    const found = await compareInventory(request, options.check).finally(line.clear);
+    if ((await printReport(found, options)) && found.exit === 0)
       print(`${options.check}: nothing has changed in the cluster\n`);
     return;
   }
-  const found = await init(request).finally(line.clear);
-  if ((await report(found, options)) && found.result !== null) print(words(found.result, example));
+  const found = await initInventory(request).finally(line.clear);
+  if ((await printReport(found, options)) && found.result !== null)
+    print(words(found.result, example));
 }
 
 async function accessOf(from: string, options: InitOptions, command: Command): Promise<Access> {
   const url = URL.canParse(from) ? new URL(from) : null;
   if (url === null || !/^https?:$/u.test(url.protocol)) {
-    usage(command, `--from takes an address such as http://host-1:3000, not "${from}"`);
+    exitWithUsage(command, `--from takes an address such as http://host-1:3000, not "${from}"`);
   }
   if (url.username !== '' || url.search !== '' || !/^\/(v1(\/hosts)?\/?)?$/u.test(url.pathname)) {
-    usage(command, `--from takes the address alone, such as ${url.protocol}//${url.host}`);
+    exitWithUsage(command, `--from takes the address alone, such as ${url.protocol}//${url.host}`);
   }
   const { cacert, cert, key } = options;
   if (url.protocol === 'http:' && [cacert, cert, key].some((file) => file !== undefined)) {
-    usage(command, 'certificates are for an address that begins with https://');
+    exitWithUsage(command, 'certificates are for an address that begins with https://');
   }
   if ((cert === undefined) !== (key === undefined)) {
-    usage(command, '--cert and --key belong together');
+    exitWithUsage(command, '--cert and --key belong together');
   }
   const [ca, certificate, secret] = await Promise.all(
     [cacert, cert, key].map((file) => (file === undefined ? undefined : pem(file, command))),
@@ -131,22 +139,22 @@ async function accessOf(from: string, options: InitOptions, command: Command): P
   return {
     url,
     limit,
-    certificates: known({ ca, cert: certificate, key: secret }),
+    certificates: omitUndefined({ ca, cert: certificate, key: secret }),
   };
 }
 
 async function pem(file: string, command: Command): Promise<string> {
   const text = await readInput(file);
-  if (typeof text !== 'string') usage(command, text.what);
+  if (typeof text !== 'string') exitWithUsage(command, text.what);
   if (text.includes('-----BEGIN ')) return text;
-  return usage(command, `${file} is not in PEM (it has no line -----BEGIN ...-----)`);
+  return exitWithUsage(command, `${file} is not in PEM (it has no line -----BEGIN ...-----)`);
 }
 
 function words({ file, schema, hosts, questions }: Written, isExample: boolean): string {
   // Most questions are the same for every host.
   const remedies = new Set(questions.map(({ remedy }) => remedy));
   const lines = [
-    `${file}: written, ${count(hosts, 'host')}, ${count(questions.length, 'open question')}`,
+    `${file}: written, ${pluralize(hosts, 'host')}, ${pluralize(questions.length, 'open question')}`,
     ...(schema === null ? [] : [`${schema}: written, for editors`]),
     ...[...remedies].map((remedy) => {
       const [first, ...others] = questions.filter((each) => each.remedy === remedy);
@@ -155,9 +163,9 @@ function words({ file, schema, hosts, questions }: Written, isExample: boolean):
       return `  ${place}${more}: ${remedy.replace(/^Answer it: /u, '')}`;
     }),
   ];
-  const next = `plan compile ${shellWord(file)}`;
+  const next = `plan compile ${quoteShellWord(file)}`;
   const before = isExample ? 'Edit it' : questions.length > 0 ? 'Answer the questions' : null;
   lines.push(before === null ? `Next: ${next}` : `${before}, then: ${next}`);
   // Parts of it come from the cluster.
-  return `${lines.map(visible).join('\n')}\n`;
+  return `${lines.map(escapeInvisible).join('\n')}\n`;
 }

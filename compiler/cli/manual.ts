@@ -1,13 +1,13 @@
 // The surface of `plan` -> a manual page in the macros of man.
 
-import { version } from '../version.ts';
-import { exitWords, helpOf } from './help.ts';
-import type { Surface, SurfaceCommand, SurfaceOption } from './surface.ts';
+import { getVersion } from '../util/version.ts';
+import type { CommandModel, OptionModel, ProgramModel } from './command-model.ts';
+import { exitWords, getHelp } from './help.ts';
 
 /** The page, for section 1 of the manual. */
-export function manual({ plan, commands }: Surface): string {
+export function manual({ plan, commands }: ProgramModel): string {
   return `${[
-    `.TH PLAN 1 "" "plan ${version()}" "User Commands"`,
+    `.TH PLAN 1 "" "plan ${getVersion()}" "User Commands"`,
     '.SH NAME',
     'plan \\- recover a pgEdge Control Plane from total quorum loss',
     '.SH SYNOPSIS',
@@ -18,7 +18,7 @@ export function manual({ plan, commands }: Surface): string {
     '.SH COMMANDS',
     ...commands.flatMap(commandSection),
     '.SH EXIT STATUS',
-    text(`Unless a command says otherwise: ${exitWords(helpOf(plan.definition))}`),
+    text(`Unless a command says otherwise: ${exitWords(getHelp(plan.definition))}`),
     '.SH ENVIRONMENT',
     ...entry('NO_COLOR', 'If it is set and not empty, there are no colours.'),
     ...entry('FORCE_COLOR', 'If it is set, there are colours in pipes and files too; 0: none.'),
@@ -36,9 +36,9 @@ const description: readonly string[] = [
   'plan itself never logs in to a host and changes nothing on it.',
 ];
 
-function commandSection(command: SurfaceCommand): readonly string[] {
+function commandSection(command: CommandModel): readonly string[] {
   const { usage, description: words, options, definition } = command;
-  const help = helpOf(definition);
+  const help = getHelp(definition);
   return [
     `.SS ${text(usage)}`,
     text(words),
@@ -53,7 +53,7 @@ function commandSection(command: SurfaceCommand): readonly string[] {
   ];
 }
 
-function optionEntry({ flags, description: words }: SurfaceOption): readonly string[] {
+function optionEntry({ flags, description: words }: OptionModel): readonly string[] {
   return entry(flags, words);
 }
 

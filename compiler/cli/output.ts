@@ -1,8 +1,8 @@
 // What a command prints: results to standard output, diagnostics to standard error or in a form for tools.
 
 import { type Command, Option } from 'commander';
-import { visible } from '../characters.ts';
-import { type Diagnostic, firstOf } from '../diagnostic.ts';
+import { type Diagnostic, limitDiagnostics } from '../diagnostics/diagnostic.ts';
+import { escapeInvisible } from '../util/characters.ts';
 import { colourOn } from './terminal.ts';
 
 const formats = ['text', 'json', 'github', 'sarif'] as const;
@@ -46,17 +46,19 @@ const reportFormat = 'report/1';
  * people; a pipe gets every byte as it is.
  */
 export function print(text: string): void {
-  process.stdout.write(process.stdout.isTTY ? text.split('\n').map(visible).join('\n') : text);
+  process.stdout.write(
+    process.stdout.isTTY ? text.split('\n').map(escapeInvisible).join('\n') : text,
+  );
 }
 
 /**
  * Sets the exit status and prints the diagnostics, with --format json also the result.
  * True if the caller prints the result.
  */
-export async function report(found: Report, options: OutputOptions): Promise<boolean> {
+export async function printReport(found: Report, options: OutputOptions): Promise<boolean> {
   const { exit, result, diff } = found;
   process.exitCode = exit;
-  const diagnostics = firstOf(found.diagnostics, most);
+  const diagnostics = limitDiagnostics(found.diagnostics, most);
   const more = found.diagnostics.length - diagnostics.length;
   const format = options.json ? 'json' : (options.format ?? 'text');
   if (format === 'json') {
@@ -85,12 +87,12 @@ export async function report(found: Report, options: OutputOptions): Promise<boo
 }
 
 /** A mistake in the arguments: a line to standard error, exit status 2. */
-export function usage(command: Command, words: string): never {
+export function exitWithUsage(command: Command, words: string): never {
   return command.error(`error: ${words}`);
 }
 
 /** A number with its noun, such as `2 hosts`. */
-export function count(number: number, noun: string): string {
+export function pluralize(number: number, noun: string): string {
   return `${number} ${noun}${number === 1 ? '' : 's'}`;
 }
 
@@ -100,14 +102,14 @@ async function complain(
 ): Promise<void> {
   const [first] = diagnostics;
   if (first === undefined) return;
-  const { formatDiagnostics } = await import('../diagnostic-text.ts');
+  const { formatDiagnostics } = await import('../diagnostics/format.ts');
   const form = { colour: colourOn(process.stderr), ...(sources === undefined ? {} : { sources }) };
   const many = (severity: Diagnostic['severity']) =>
     all.filter((each) => each.severity === severity).length;
   const notes = many('note');
   const total = [
-    ...[count(many('error'), 'error'), count(many('warning'), 'warning')],
-    ...(notes > 0 ? [count(notes, 'note')] : []),
+    ...[pluralize(many('error'), 'error'), pluralize(many('warning'), 'warning')],
+    ...(notes > 0 ? [pluralize(notes, 'note')] : []),
   ].join(', ');
   const left = all.length - diagnostics.length;
   const more = left === 0 ? '' : `... and ${left} more\n`;

@@ -2,8 +2,8 @@
 
 import { Command } from 'commander';
 import type { PackOutcome } from '../pack/pack.ts';
-import { describe } from './help.ts';
-import { count, type OutputOptions, outputOptions, print, report } from './output.ts';
+import { setHelp } from './help.ts';
+import { type OutputOptions, outputOptions, pluralize, print, printReport } from './output.ts';
 import { progressLine } from './progress.ts';
 
 interface PackOptions extends OutputOptions {
@@ -18,7 +18,7 @@ export function packCommand(): Command {
     .argument('<directory>', 'directory of a bundle')
     .option('--out <directory>', 'write the archives to this directory (default: BUNDLE-packed)')
     .option('--sign <path>', 'sign SHA256SUMS with this private key, by ssh-keygen');
-  return describe(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan pack recovery': 'write recovery-packed/CLUSTER-HOST.tar.gz for each host',
       'plan pack recovery --sign ~/.ssh/id_ed25519': 'with a signature in each archive',
@@ -31,15 +31,16 @@ export function packCommand(): Command {
 
 async function run(directory: string, options: PackOptions): Promise<void> {
   const line = progressLine();
-  const { pack } = await import('../pack/pack.ts');
+  const { packBundle } = await import('../pack/pack.ts');
   const { out = null, sign: key = null } = options;
   let packed: PackOutcome;
   try {
-    packed = await pack(directory, { out, key, progress: line.show });
+    packed = await packBundle(directory, { out, key, progress: line.show });
   } finally {
     line.clear();
   }
-  if ((await report(packed, options)) && packed.result !== null) print(packWords(packed.result));
+  if ((await printReport(packed, options)) && packed.result !== null)
+    print(packWords(packed.result));
 }
 
 /** The archives, and two lines that verify one on a host with tar and coreutils alone. */
@@ -50,7 +51,7 @@ function packWords(result: NonNullable<PackOutcome['result']>): string {
   return [
     ...archives.map(({ file, host, files, bytes, state }) => {
       const size = `${(bytes / 1_000_000).toFixed(1)} MB`;
-      return `${file}: ${host ?? 'all hosts'}, ${count(files, 'file')}, ${size}, ${state}`;
+      return `${file}: ${host ?? 'all hosts'}, ${pluralize(files, 'file')}, ${size}, ${state}`;
     }),
     `SHA256SUMS sha256:${manifest} (the same in every archive; compare it with the one on paper)`,
     ...(signed

@@ -1,18 +1,18 @@
 // The commands of `plan`. To add one, write a file for it and add it to the list.
 
 import { Command } from 'commander';
-import { version } from '../version.ts';
+import { getVersion } from '../util/version.ts';
 import { chooseCommand } from './choose.ts';
 import { compileCommand } from './compile.ts';
 import { completionCommand } from './completion.ts';
 import { diffCommand } from './diff.ts';
 import { emitCommand } from './emit.ts';
 import { explainCommand } from './explain.ts';
-import { describe, strong } from './help.ts';
+import { setHelp, strong } from './help.ts';
 import { initCommand } from './init.ts';
 import { once, target } from './inventory-options.ts';
 import { manCommand } from './man.ts';
-import { usage } from './output.ts';
+import { exitWithUsage } from './output.ts';
 import { packCommand } from './pack.ts';
 import { quorumCommand } from './quorum.ts';
 import { recordCommand } from './record.ts';
@@ -44,7 +44,7 @@ const commands: readonly (() => Command)[] = [
 export function program(): Command {
   const plan = new Command('plan')
     .description('Compiles the inventory of a pgEdge Control Plane cluster into recovery scripts.')
-    .version(version())
+    .version(getVersion())
     .exitOverride()
     .showHelpAfterError('See: plan --help')
     .configureHelp({ showGlobalOptions: true, styleTitle: strong });
@@ -57,9 +57,9 @@ export function program(): Command {
     plan.addCommand(command.showHelpAfterError(`See: plan ${command.name()} --help`));
   }
   plan.hook('preAction', (_, command) => {
-    if (command.args.includes('')) usage(command, 'an argument is empty');
+    if (command.args.includes('')) exitWithUsage(command, 'an argument is empty');
   });
-  return describe(plan, {
+  return setHelp(plan, {
     examples: {
       'plan compile inventory.json': 'write the bundle of scripts',
       'plan compile --help': 'show the options of a command',

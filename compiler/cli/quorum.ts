@@ -1,15 +1,15 @@
 // `plan quorum`: the arithmetic alone.
 
 import type { Command } from 'commander';
-import type { QuorumReport } from '../inspect.ts';
-import { describe } from './help.ts';
+import type { QuorumReport } from '../pipeline/validate.ts';
+import { setHelp } from './help.ts';
 import { type InventoryOptions, inventoryCommand } from './inventory-options.ts';
-import { count, type OutputOptions, outputOptions, print, report } from './output.ts';
+import { type OutputOptions, outputOptions, pluralize, print, printReport } from './output.ts';
 
 /** `plan quorum` */
 export function quorumCommand(): Command {
   const command = inventoryCommand('quorum', 'Show the quorum arithmetic of an inventory.');
-  return describe(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan quorum inventory.json': 'how many server hosts can be lost?',
       'plan quorum inventory.json --lost host-2,host-3': 'is the quorum lost without them?',
@@ -24,9 +24,9 @@ export function quorumCommand(): Command {
 }
 
 async function run(file: string, options: OutputOptions & InventoryOptions): Promise<void> {
-  const { quorumOf } = await import('../inspect.ts');
-  const found = await quorumOf(file, options.lost ?? []);
-  if ((await report(found, options)) && found.result !== null) print(words(found.result));
+  const { reportQuorum } = await import('../pipeline/validate.ts');
+  const found = await reportQuorum(file, options.lost ?? []);
+  if ((await printReport(found, options)) && found.result !== null) print(words(found.result));
 }
 
 function words({ words: sum, servers, lost, alive, spare, ...quorum }: QuorumReport): string {
@@ -41,7 +41,7 @@ function words({ words: sum, servers, lost, alive, spare, ...quorum }: QuorumRep
     lines.push(
       spare === 0
         ? 'The quorum is lost with the next server host.'
-        : `The quorum survives the loss of ${count(spare, more)}.`,
+        : `The quorum survives the loss of ${pluralize(spare, more)}.`,
     );
   }
   return `${lines.join('\n')}\n`;

@@ -1,40 +1,41 @@
 // `plan record`: the records of several hosts as one timeline.
 
 import { Command } from 'commander';
-import { hasErrors } from '../diagnostic.ts';
-import { inputName, readInput } from '../text.ts';
-import { describe } from './help.ts';
-import { type OutputOptions, outputOptions, print, report } from './output.ts';
+import { hasErrors } from '../diagnostics/diagnostic.ts';
+import { inputName, readInput } from '../io/read.ts';
+import { setHelp } from './help.ts';
+import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
 /** `plan record` */
 export function recordCommand(): Command {
   const command = new Command('record')
     .description('Put the records of several hosts together into one timeline (Markdown).')
     .argument('<files...>', 'log of each host, from plan-recovery/ in its data directory');
-  return describe(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(run), {
     examples: { 'plan record host-1.log host-2.log > timeline.md': 'for the post-mortem' },
     exits: { 0: 'success', 1: 'a line is no entry of a record', 2: 'could not run' },
   });
 }
 
 async function run(files: readonly string[], options: OutputOptions): Promise<void> {
-  const [{ readRecord }, { timelineMarkdown, timelineOf }] = await Promise.all([
-    import('../record/read.ts'),
-    import('../record/timeline.ts'),
-  ]);
+  const [{ readRecord }, { formatTimeline: timelineMarkdown, buildTimeline: timelineOf }] =
+    await Promise.all([import('../record/read.ts'), import('../record/timeline.ts')]);
   const texts = await Promise.all(
     files.map(async (file) => ({ file: inputName(file), text: await readInput(file) })),
   );
   const unreadable = texts.flatMap(({ text }) => (typeof text === 'string' ? [] : [text]));
   if (unreadable.length > 0) {
-    await report({ exit: 2, diagnostics: unreadable, result: null }, options);
+    await printReport({ exit: 2, diagnostics: unreadable, result: null }, options);
     return;
   }
   const read = texts.map(({ file, text }) => readRecord(String(text), file));
   const diagnostics = read.flatMap((each) => each.diagnostics);
   const failed = hasErrors(diagnostics);
   const result = failed ? null : timelineOf(read.flatMap(({ entries }) => entries));
-  if ((await report({ exit: failed ? 1 : 0, diagnostics, result }, options)) && result !== null) {
+  if (
+    (await printReport({ exit: failed ? 1 : 0, diagnostics, result }, options)) &&
+    result !== null
+  ) {
     print(timelineMarkdown(result));
   }
 }

@@ -1,9 +1,9 @@
 // `plan review`: what there is to review in a bundle.
 
 import { Command } from 'commander';
-import { describe } from './help.ts';
+import { setHelp } from './help.ts';
 import { once } from './inventory-options.ts';
-import { type OutputOptions, outputOptions, print, report } from './output.ts';
+import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
 interface ReviewOptions extends OutputOptions {
   readonly known?: string;
@@ -20,7 +20,7 @@ export function reviewCommand(): Command {
       '--digests',
       'print the digest of every page, function and other file that can run, for --known',
     );
-  return describe(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan review recovery --digests >reviewed.txt': 'write down what you have reviewed',
       'plan review recovery-2 --known reviewed.txt': 'list only what is new since',
@@ -41,7 +41,7 @@ async function run(directory: string, options: ReviewOptions): Promise<void> {
   const { digestLines, reviewBundle, reviewWords } = await import('../review/review.ts');
   const reviewed = await reviewBundle(directory, known);
   const { diagnostics, result } = reviewed;
-  if (!(await report(reviewed, options)) || result === null) return;
+  if (!(await printReport(reviewed, options)) || result === null) return;
   if (!options.digests) print(reviewWords(result, known));
   // Digests of changed files must not count as reviewed.
   else if (diagnostics.length === 0) print(digestLines(result));

@@ -3,14 +3,14 @@
 import { isAbsolute } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Log, ReportingDescriptor, Result } from 'sarif';
-import { type Code, codes } from '../codes.ts';
-import type { Diagnostic } from '../diagnostic.ts';
-import { version } from '../version.ts';
+import { type Code, codes } from '../diagnostics/codes.ts';
+import type { Diagnostic } from '../diagnostics/diagnostic.ts';
+import { getVersion } from '../util/version.ts';
 
 /** The log of one run. */
 export function sarif(diagnostics: readonly Diagnostic[]): Log {
   const used = [...new Set(diagnostics.map(({ code }) => code))].sort();
-  const driver = { name: 'plan', semanticVersion: version(), rules: used.map(rule) };
+  const driver = { name: 'plan', semanticVersion: getVersion(), rules: used.map(rule) };
   const results = diagnostics.map((each) => resultOf(each, used.indexOf(each.code)));
   return {
     $schema: 'https://json.schemastore.org/sarif-2.1.0.json',

@@ -1,7 +1,7 @@
 // `plan schema`: the JSON Schema of what people write, or of what plan and triage.sh write.
 
 import { Command, Option } from 'commander';
-import { describe } from './help.ts';
+import { setHelp } from './help.ts';
 import { print } from './output.ts';
 
 /** `plan schema` */
@@ -14,7 +14,7 @@ export function schemaCommand(): Command {
         'plan',
       ),
     );
-  return describe(command.action(run), {
+  return setHelp(command.action(run), {
     examples: { 'plan schema >inventory.schema.json': 'a schema for editors; name it in $schema' },
   });
 }

@@ -2,8 +2,15 @@
 
 import { Command } from 'commander';
 import type { Verified } from '../pack/verify.ts';
-import { describe } from './help.ts';
-import { count, type OutputOptions, outputOptions, print, report, usage } from './output.ts';
+import { setHelp } from './help.ts';
+import {
+  exitWithUsage,
+  type OutputOptions,
+  outputOptions,
+  pluralize,
+  print,
+  printReport,
+} from './output.ts';
 
 interface VerifyOptions extends OutputOptions {
   readonly digest?: string;
@@ -19,7 +26,7 @@ export function verifyCommand(): Command {
     .option('--digest <sha256>', 'SHA256SUMS must have this SHA-256, such as the one on paper')
     .option('--allowed-signers <file>', 'it must be signed by a key in this file (see ssh-keygen)')
     .option('--identity <name>', 'the signer in that file');
-  return describe(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan verify recovery-packed/acme-host-1.tar.gz': 'is every file as stated?',
       'plan verify recovery --digest 3f1d...': 'and is it the bundle that was reviewed?',
@@ -35,15 +42,15 @@ async function run(target: string, options: VerifyOptions, command: Command): Pr
   // As plan prints it, and as other tools do.
   const digest = options.digest?.toLowerCase().replace(/^sha256:/u, '') ?? null;
   if (digest !== null && !/^[0-9a-f]{64}$/u.test(digest)) {
-    usage(command, '--digest is not a SHA-256 of 64 hexadecimal digits');
+    exitWithUsage(command, '--digest is not a SHA-256 of 64 hexadecimal digits');
   }
   if ((allowed === undefined) !== (identity === undefined)) {
-    usage(command, '--allowed-signers and --identity are given together');
+    exitWithUsage(command, '--allowed-signers and --identity are given together');
   }
   const signer = allowed === undefined || identity === undefined ? null : { allowed, identity };
-  const { verify } = await import('../pack/verify.ts');
-  const verified = await verify(target, { digest, signer });
-  if ((await report(verified, options)) && verified.result !== null) {
+  const { verifyBundle } = await import('../pack/verify.ts');
+  const verified = await verifyBundle(target, { digest, signer });
+  if ((await printReport(verified, options)) && verified.result !== null) {
     print(verifyWords(target, verified.result));
   }
 }
@@ -53,7 +60,7 @@ function verifyWords(target: string, result: NonNullable<Verified['result']>): s
   const without = absent.length === 0 ? '' : `; without those of ${absent.join(', ')}`;
   const compare = digest === 'as given' ? 'as given' : 'compare it with the one on paper';
   return [
-    `${target}: ${count(files, 'file')}, as stated; scripts of ${hosts.join(', ')}${without}`,
+    `${target}: ${pluralize(files, 'file')}, as stated; scripts of ${hosts.join(', ')}${without}`,
     `SHA256SUMS sha256:${manifest} (${compare})`,
     ...(signature === 'none' ? [] : [`signature: ${signature}`]),
     '',

@@ -1,7 +1,7 @@
 // Text of a script -> its parts, and what its page says. What a script does stands once, in its template.
 
-import { type BashFunction, readFunctions } from './functions.ts';
-import { remembered } from './remembered.ts';
+import { memoize } from '../util/memoize.ts';
+import { type BashFunction, readFunctions } from './scripts/functions.ts';
 import { quotedValue } from './templates.ts';
 
 /** A script in its parts. Every line is in one of them. */
@@ -27,7 +27,7 @@ export function isRecoveryScript(text: string): boolean {
 }
 
 /** The parts of a script. Another text is all page, apart from its functions. */
-export function partsOf(text: string): ScriptParts {
+export function splitScript(text: string): ScriptParts {
   if (!isRecoveryScript(text)) {
     const { functions, left } = functionsApart(text);
     return { page: left, functions, frame: '' };
@@ -38,14 +38,14 @@ export function partsOf(text: string): ScriptParts {
 }
 
 /** The functions of a text, and what is left. Thousands of scripts of a large cluster have the same few. */
-const functionsApart = remembered((text) => {
+const functionsApart = memoize((text) => {
   const functions = readFunctions(text);
   const left = functions.reduce((rest, each) => rest.replace(each.text, () => ''), text);
   return { functions, left: left.replace(/\n{2,}/gu, '\n') };
 });
 
 /** Bash without comments, quoted values and words with digits: the same for scripts of one kind. */
-export function withoutValues(text: string): string {
+export function stripValues(text: string): string {
   return text
     .replace(/^#.*\n/gmu, '')
     .replace(quotedValue, "''")
@@ -54,7 +54,7 @@ export function withoutValues(text: string): string {
 }
 
 /** What a script says about itself. */
-export interface Page {
+export interface ScriptSummary {
   /** Such as `restore the snapshot on host-1`. */
   readonly title: string;
   /** What nobody can take back; empty for nothing. */
@@ -64,7 +64,7 @@ export interface Page {
 }
 
 /** Reads what the comment at the top of a script and its steps say. */
-export function readPage(script: string): Page {
+export function summarizeScript(script: string): ScriptSummary {
   const end = script.search(marks.functions);
   const text = end < 0 ? script : script.slice(0, end);
   const [, title = ''] = /^# \S+: (.*?)(?: \(guide, [^)]*\))?$/mu.exec(text) ?? [];

@@ -1,14 +1,14 @@
 // Run by `npm run build`: compiles the templates once, so that no start has to.
 
 import { writeFileSync } from 'node:fs';
-import { builtFile, prebuilt } from './render.ts';
+import { builtFile, precompileTemplates } from './render.ts';
 import { loadTemplates } from './templates.ts';
 
 const { scripts, script, start, recover, triage, watch, alerts, runbook, choice, review, ...rest } =
   loadTemplates();
 writeFileSync(
   builtFile,
-  prebuilt(
+  precompileTemplates(
     [
       script,
       start,

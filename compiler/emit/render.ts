@@ -4,8 +4,8 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import type Handlebars from 'handlebars';
 import loaded from 'handlebars/runtime.js';
-import { type Inline, inHtml, inMarkdown } from './inline.ts';
-import { remembered } from './remembered.ts';
+import { memoize } from '../util/memoize.ts';
+import { type Inline, toHtml, toMarkdown } from './runbook/inline.ts';
 import { sh } from './templates.ts';
 
 /** The part of Handlebars that renders. Its own types say nothing. */
@@ -18,13 +18,13 @@ interface Dialect {
 }
 
 const text: Dialect = {
-  helpers: { sh, json: JSON.stringify, inline: (words: Inline) => inMarkdown(words) },
+  helpers: { sh, json: JSON.stringify, inline: (words: Inline) => toMarkdown(words) },
   noEscape: true,
 };
 
 const html: Dialect = {
   helpers: {
-    inline: (words: Inline) => new runtime.SafeString(inHtml(words)),
+    inline: (words: Inline) => new runtime.SafeString(toHtml(words)),
     /** A section that {@link renderHtml} has made. */
     section: (section: { readonly html: string }) => new runtime.SafeString(section.html),
     css: (style: string) => {
@@ -47,7 +47,7 @@ interface Built {
   readonly html: Readonly<Record<string, TemplateSpecification>>;
 }
 
-/** Where `npm run build` writes {@link prebuilt}: next to the program, so that none is found from source. */
+/** Where `npm run build` writes {@link precompileTemplates}: next to the program, so that none is found from source. */
 export const builtFile = new URL('./prebuilt.js', import.meta.url);
 const built: Built = existsSync(builtFile) ? await import(builtFile.href) : { text: {}, html: {} };
 
@@ -55,7 +55,7 @@ const built: Built = existsSync(builtFile) ? await import(builtFile.href) : { te
 const compiler = () => createRequire(import.meta.url)('handlebars') as typeof Handlebars;
 
 /** The module with which a start need not compile these templates. */
-export function prebuilt(texts: readonly string[], pages: readonly string[]): string {
+export function precompileTemplates(texts: readonly string[], pages: readonly string[]): string {
   const { precompile } = compiler();
   const specifications = (templates: readonly string[], dialect: Dialect) =>
     templates
@@ -68,7 +68,7 @@ export const html = {${specifications(pages, html)}};
 
 function renderer(dialect: Dialect, known: Built['text']) {
   const { helpers } = dialect;
-  const compiled = remembered((template) => {
+  const compiled = memoize((template) => {
     const specification = known[template];
     return specification === undefined
       ? compiler().compile(template, optionsOf(dialect))

@@ -1,15 +1,15 @@
 // What is below `templates/`, and how a value is written in bash.
 
 import { readdirSync, readFileSync } from 'node:fs';
-import { home } from '../home.ts';
 import type { Role } from '../plan/ir.ts';
-import { readFunctions } from './functions.ts';
-import { htmlTemplateOf } from './markdown.ts';
+import { packageRoot } from '../util/package-root.ts';
+import { convertTemplateToHtml } from './runbook/markdown.ts';
+import { readFunctions } from './scripts/functions.ts';
 
 /** The template files. */
 export type Templates = ReturnType<typeof loadTemplates>;
 
-const folder = new URL('templates/', home);
+const folder = new URL('templates/', packageRoot);
 
 /** Reads `templates/`. Throws what the file system throws. */
 export function loadTemplates() {
@@ -40,7 +40,7 @@ export function loadTemplates() {
     compare: read('triage/compare.jq'),
     runbook,
     /** RUNBOOK.html: the same in HTML, the page around it, and its style. */
-    runbookHtml: htmlTemplateOf(runbook),
+    runbookHtml: convertTemplateToHtml(runbook),
     runbookPage: read('runbook.html.hbs'),
     runbookStyle: read('runbook.css'),
     /** README.md of bundles for before an incident. */

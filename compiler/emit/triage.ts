@@ -1,22 +1,22 @@
 // Plan -> triage.sh, and what watches the cluster before an incident. They only look, and depend on the cluster alone
 // and not on the recovery host: they are the same files in every folder of a bundle.
 
-import type { Host } from '../hosts.ts';
+import type { Host } from '../cluster/hosts.ts';
 import { apiTls, apiUrl, clientUrl, peerUrl } from '../plan/addresses.ts';
 import type { Plan } from '../plan/ir.ts';
-import { functionsIn, readFunctions } from './functions.ts';
-import { whichHost } from './recover.ts';
 import { render } from './render.ts';
-import type { EmittedFile } from './script.ts';
+import { functionsIn, readFunctions } from './scripts/functions.ts';
+import { whichHost } from './scripts/recover.ts';
+import type { EmittedFile } from './scripts/script.ts';
+import { createViewBuilder } from './scripts/view.ts';
 import type { Templates } from './templates.ts';
-import { viewer } from './view.ts';
 
 /** triage.sh, before/watch.sh and its alert rules. The same cluster gives the same bytes. */
 export function emitTriage(plan: Plan, templates: Templates): readonly EmittedFile[] {
   const { cluster, recovery } = plan;
   const [first] = plan.scripts;
   if (first === undefined) throw new Error('a plan without scripts');
-  const shared = viewer(plan).viewOf(first);
+  const shared = createViewBuilder(plan).viewOf(first);
   const view = {
     cluster: cluster.name,
     inventory: plan.inventory,

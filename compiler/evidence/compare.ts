@@ -3,7 +3,7 @@
 
 import { loadJq } from 'jq-wasm';
 import * as z from 'zod';
-import { membersOf, valueOfJson } from '../members.ts';
+import { asRecord, tryParseJson } from '../util/objects.ts';
 import { evidenceObject } from './schema.ts';
 
 /** A file of evidence. */
@@ -75,11 +75,11 @@ export async function compareEvidence(request: ComparisonRequest): Promise<Compa
 
 /** The input of the program for one file. The value is passed on as it was read. */
 function readEvidence({ file, text }: EvidenceFile) {
-  const evidence = valueOfJson(text);
+  const evidence = tryParseJson(text);
   if (evidence === undefined) return { file, problem: 'it is not one JSON object' };
   const read = evidenceObject.safeParse(evidence);
   // The first problem of the schema is of interest only if it is evidence.
-  if (read.success || membersOf(evidence).format !== 'evidence/1') return { file, evidence };
+  if (read.success || asRecord(evidence).format !== 'evidence/1') return { file, evidence };
   const [issue] = read.error.issues;
   return { file, problem: `${issue?.path.join('.')}: ${issue?.message}` };
 }

@@ -2,7 +2,7 @@
 // left out: it is never written as a no.
 
 import * as z from 'zod';
-import { absolutePath, hostMode, id, line, type ValueOf, word } from '../hosts.ts';
+import { absolutePath, hostMode, id, line, type ValueOf, word } from '../cluster/hosts.ts';
 
 /** A time in UTC, to the second. */
 const time = line.regex(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$/u);

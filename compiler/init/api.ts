@@ -3,9 +3,9 @@
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import { createSecureContext } from 'node:tls';
-import { membersOf, valueOfJson } from '../members.ts';
+import { asRecord, tryParseJson } from '../util/objects.ts';
 import type { Facts, HostFacts } from './facts.ts';
-import { factsOfHosts } from './hosts.ts';
+import { readHostFacts } from './hosts.ts';
 
 /** How the API is reached. */
 export interface Access {
@@ -26,13 +26,13 @@ export interface ApiProblem {
 const mostBytes = 16 * 1024 * 1024;
 
 /** The facts that the API knows, or why there are none. */
-export async function factsOfApi(access: Access): Promise<Facts | ApiProblem> {
+export async function readApiFacts(access: Access): Promise<Facts | ApiProblem> {
   const unusable = certificateProblem(access.certificates);
   if (unusable !== null) return unusable;
   const answer = await get(access, '/v1/hosts');
   if ('what' in answer) return answer;
   const source = access.url.origin;
-  const facts = answer.value === undefined ? 'it is not JSON' : factsOfHosts(answer.value, source);
+  const facts = answer.value === undefined ? 'it is not JSON' : readHostFacts(answer.value, source);
   if (typeof facts === 'string') {
     return {
       what: `the answer of ${source}/v1/hosts cannot be used: ${facts}`,
@@ -115,7 +115,7 @@ interface Answer {
 }
 
 function field(answer: Answer | ApiProblem, name: string): string | null {
-  const value = 'value' in answer ? membersOf(answer.value)[name] : null;
+  const value = 'value' in answer ? asRecord(answer.value)[name] : null;
   return typeof value === 'string' && value !== '' ? value : null;
 }
 
@@ -157,7 +157,7 @@ function get({ url, certificates, limit }: Access, path: string): Promise<Answer
       response.on('error', (error) => end(unreachable(address, error, certificates)));
       response.on('end', () => {
         const text = Buffer.concat(chunks).toString('utf8');
-        if (response.statusCode === 200) end({ value: valueOfJson(text) });
+        if (response.statusCode === 200) end({ value: tryParseJson(text) });
         else end(refused(address, statusWords(response), text));
       });
     });
@@ -233,7 +233,7 @@ function unreachable(
 }
 
 function refused(address: URL, status: string, text = ''): ApiProblem {
-  const value = valueOfJson(text);
+  const value = tryParseJson(text);
   const message = field({ value }, 'message') ?? firstLine(text);
   const what = `${address.href}: ${status}${message === '' ? '' : `: ${message}`}`;
   if (field({ value }, 'name') === 'cluster_not_initialized') {

@@ -1,12 +1,12 @@
 // What the cluster says of its hosts, and its inventory -> what has changed since the inventory was written.
 
-import { type Diagnostic, diagnostic } from '../diagnostic.ts';
-import type { Host } from '../hosts.ts';
+import type { Host } from '../cluster/hosts.ts';
+import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { canonicalAddress } from '../inventory/address.ts';
 import type { HostFacts } from './facts.ts';
 
 /** The differences between an inventory and the hosts that the cluster lists now. */
-export function changes(
+export function listChanges(
   file: string,
   hosts: readonly Host[],
   now: readonly HostFacts[],
@@ -24,7 +24,7 @@ export function changes(
   ];
   const why = 'A bundle of this inventory would recover the cluster as it was.';
   const remedy = 'Correct the inventory, compile a new bundle, and review it.';
-  return found.map((what) => diagnostic('INIT006', file, { what, why, remedy }));
+  return found.map((what) => createDiagnostic('INIT006', file, { what, why, remedy }));
 }
 
 /** What the cluster does not say is no difference. */

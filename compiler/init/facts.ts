@@ -1,6 +1,6 @@
 // What a source says about the hosts of a cluster. What it does not say is left out, and becomes a question.
 
-import type { HostMode } from '../hosts.ts';
+import type { HostMode } from '../cluster/hosts.ts';
 
 /** What one source says about one host. */
 export interface HostFacts {

@@ -26,7 +26,7 @@ const answer = z.union([
 ]);
 
 /** The facts in an answer, or why it is none. */
-export function factsOfHosts(value: unknown, source: string): Facts | string {
+export function readHostFacts(value: unknown, source: string): Facts | string {
   const read = answer.safeParse(value);
   if (!read.success) return 'it is not the list of hosts that GET /v1/hosts returns';
   const others = read.data.hosts.filter(({ orchestrator = 'swarm' }) => orchestrator !== 'swarm');

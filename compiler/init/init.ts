@@ -2,20 +2,20 @@
 
 import { closeSync, openSync, unlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { bundleAround } from '../bundle/mark.ts';
+import { findEnclosingBundle } from '../bundle/detect.ts';
 import { exists } from '../bundle/tree.ts';
-import { type Diagnostic, diagnostic, hasErrors } from '../diagnostic.ts';
-import { shellWord } from '../inventory/kind.ts';
-import { parse } from '../inventory/parse.ts';
+import { createDiagnostic, type Diagnostic, hasErrors } from '../diagnostics/diagnostic.ts';
+import { quoteShellWord } from '../inventory/file-type.ts';
+import { parseInventory } from '../inventory/parse.ts';
 import { inventorySchema } from '../inventory/schema.ts';
-import { codeOf, inputName, messageOf, readInput } from '../text.ts';
-import { type Access, factsOfApi } from './api.ts';
-import { changes } from './changes.ts';
+import { getErrorCode, getErrorMessage, inputName, readInput } from '../io/read.ts';
+import { type Access, readApiFacts } from './api.ts';
+import { listChanges } from './changes.ts';
 import { exampleInventory } from './example.ts';
 import type { Facts } from './facts.ts';
-import { factsOfHosts } from './hosts.ts';
-import { inventoryFrom } from './merge.ts';
-import { factsOfStack } from './stack.ts';
+import { readHostFacts } from './hosts.ts';
+import { buildInventory } from './merge.ts';
+import { readStackFacts } from './stack.ts';
 
 /** Where to learn from, and where to write. Without any source, the example is written. */
 export interface InitRequest {
@@ -47,10 +47,10 @@ export interface Init {
 }
 
 /** Writes an inventory, unless there is a file of this name. */
-export async function init(request: InitRequest): Promise<Init> {
+export async function initInventory(request: InitRequest): Promise<Init> {
   const { out } = request;
   if (exists(out)) return failed(2, [taken(out)]);
-  const around = bundleAround(out);
+  const around = findEnclosingBundle(out);
   if (around !== null) return failed(2, [inside(out, around)]);
   const sources = new Map<string, string>();
   const learned = await learn(request, sources);
@@ -60,15 +60,15 @@ export async function init(request: InitRequest): Promise<Init> {
     const could = problems.every(({ code }) => code === 'INIT002' || code === 'INIT003');
     return { ...failed(could ? 1 : 2, problems), sources };
   }
-  const inventory = facts.length === 0 ? null : inventoryFrom(facts, request);
+  const inventory = facts.length === 0 ? null : buildInventory(facts, request);
   const text = inventory === null ? exampleInventory : `${JSON.stringify(inventory, null, 2)}\n`;
-  const parsed = parse(text, out);
+  const parsed = parseInventory(text, out);
   const questions = parsed.diagnostics.filter(({ code }) => code === 'INV061');
   const diagnostics = parsed.diagnostics.filter(({ code }) => code !== 'INV061');
   try {
     create(out, text);
   } catch (error) {
-    return failed(2, [codeOf(error) === 'EEXIST' ? taken(out) : unwritable(out, error)]);
+    return failed(2, [getErrorCode(error) === 'EEXIST' ? taken(out) : unwritable(out, error)]);
   }
   sources.set(out, text);
   const schema = writeSchema(join(dirname(out), 'inventory.schema.json'));
@@ -78,16 +78,16 @@ export async function init(request: InitRequest): Promise<Init> {
 }
 
 /** What an inventory says of the cluster that is no longer so. `exit`: 0 nothing, 1 something, 2 could not. */
-export async function compared(request: InitRequest, given: string) {
+export async function compareInventory(request: InitRequest, given: string) {
   const text = await readInput(given);
   if (typeof text !== 'string') return failed(2, [text]);
   const file = inputName(given);
-  const parsed = parse(text, file);
+  const parsed = parseInventory(text, file);
   const sources = new Map([[file, text]]);
   if (!parsed.ok) return { ...failed(1, parsed.diagnostics), sources };
   const [learned] = await learn(request, sources);
   if (learned === undefined || 'problems' in learned) return failed(2, learned?.problems ?? []);
-  const diagnostics = changes(file, parsed.inventory.hosts, learned.hosts);
+  const diagnostics = listChanges(file, parsed.inventory.hosts, learned.hosts);
   return {
     exit: diagnostics.length === 0 ? 0 : 1,
     diagnostics,
@@ -106,9 +106,9 @@ async function learn(
 ): Promise<readonly (Facts | Problems)[]> {
   const all: (Facts | Problems)[] = [];
   if (api !== null) {
-    const facts = await factsOfApi(api);
+    const facts = await readApiFacts(api);
     all.push(
-      'what' in facts ? { problems: [diagnostic('INIT001', api.url.origin, facts)] } : facts,
+      'what' in facts ? { problems: [createDiagnostic('INIT001', api.url.origin, facts)] } : facts,
     );
   }
   if (hostsFile !== null) all.push(await fromFile(hostsFile, sources, hostsIn));
@@ -135,28 +135,32 @@ function hostsIn(given: string, file: string): Facts | Problems {
     why: 'The hosts of the cluster are not known without it.',
     // No command that writes to this file: it may be something else that is still needed.
     remedy: /(?:^|\{)\s*"?services"?\s*:/mu.test(text)
-      ? `This looks like a stack file. Use: --from-stack ${shellWord(file)}`
+      ? `This looks like a stack file. Use: --from-stack ${quoteShellWord(file)}`
       : 'Save the answer to a new file: curl --fail http://HOST:3000/v1/hosts >NEW_FILE',
   };
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (error) {
-    const what = text.trim() === '' ? 'the file is empty' : `not JSON: ${messageOf(error)}`;
-    return { problems: [diagnostic('INIT002', file, { what, ...words })] };
+    const what = text.trim() === '' ? 'the file is empty' : `not JSON: ${getErrorMessage(error)}`;
+    return { problems: [createDiagnostic('INIT002', file, { what, ...words })] };
   }
-  const facts = factsOfHosts(value, file);
+  const facts = readHostFacts(value, file);
   if (typeof facts !== 'string') return facts;
   return {
-    problems: [diagnostic('INIT002', file, { what: `this cannot be used: ${facts}`, ...words })],
+    problems: [
+      createDiagnostic('INIT002', file, { what: `this cannot be used: ${facts}`, ...words }),
+    ],
   };
 }
 
 function stackIn(text: string, file: string): Facts | Problems {
-  const facts = factsOfStack(text, file);
+  const facts = readStackFacts(text, file);
   if (!Array.isArray(facts)) return facts as Facts;
   return {
-    problems: facts.map(({ position, ...words }) => diagnostic('INIT003', [file, position], words)),
+    problems: facts.map(({ position, ...words }) =>
+      createDiagnostic('INIT003', [file, position], words),
+    ),
   };
 }
 
@@ -184,7 +188,7 @@ function writeSchema(file: string): string | null {
 }
 
 function taken(file: string): Diagnostic {
-  return diagnostic('INIT004', file, {
+  return createDiagnostic('INIT004', file, {
     what: `${file} is already there`,
     why: '"plan init" never overwrites a file.',
     remedy: 'Move it, or write to another file: --out FILE.',
@@ -192,7 +196,7 @@ function taken(file: string): Diagnostic {
 }
 
 function inside(file: string, bundle: string): Diagnostic {
-  return diagnostic('INIT005', file, {
+  return createDiagnostic('INIT005', file, {
     what: `${file} would be inside of the bundle ${bundle}`,
     why: 'That bundle would no longer be as reviewed.',
     remedy: 'Write to a file outside of it: --out FILE.',
@@ -200,8 +204,8 @@ function inside(file: string, bundle: string): Diagnostic {
 }
 
 function unwritable(file: string, error: unknown): Diagnostic {
-  return diagnostic('INIT005', file, {
-    what: `the inventory cannot be written: ${messageOf(error)}`,
+  return createDiagnostic('INIT005', file, {
+    what: `the inventory cannot be written: ${getErrorMessage(error)}`,
     why: 'No file was changed.',
     remedy: 'Fix the reported error, or write to another file: --out FILE.',
   });

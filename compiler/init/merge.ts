@@ -1,9 +1,9 @@
 // Facts of several sources -> the value of an inventory. What none says, or two say differently, stands
 // as an open question. Every question can be answered without a Swarm leader and without the API.
 
-import { compareIds } from '../hosts.ts';
-import { shellWord } from '../inventory/kind.ts';
-import { howToAnswer, openQuestion } from '../inventory/question.ts';
+import { compareIds } from '../cluster/hosts.ts';
+import { quoteShellWord } from '../inventory/file-type.ts';
+import { createPlaceholder, getPlaceholderHint } from '../inventory/placeholder.ts';
 import type { Facts, HostFacts } from './facts.ts';
 
 /** What the person who runs it says. */
@@ -14,7 +14,7 @@ export interface Given {
 }
 
 /** The inventory, as JSON. */
-export function inventoryFrom(
+export function buildInventory(
   sources: readonly Facts[],
   given: Given,
 ): { readonly hosts: readonly unknown[] } & Readonly<Record<string, unknown>> {
@@ -31,7 +31,7 @@ export function inventoryFrom(
     cluster: given.cluster ?? clusterName(sources),
     notes: notesOf(sources, hosts, given),
     swarm: {
-      stack: openQuestion(
+      stack: createPlaceholder(
         'on a server host: docker ps --all (a Control Plane container is named STACK_HOST.1.ID)',
       ),
       ...(dockerSocket === null ? {} : { dockerSocket }),
@@ -80,13 +80,13 @@ function hostFrom(all: Merged['all']): unknown {
     'addresses',
     node === undefined
       ? here
-      : `${here}, or on a Swarm manager: docker info --format '{{json .Swarm.RemoteManagers}}' (Addr of ${shellWord(node)})`,
+      : `${here}, or on a Swarm manager: docker info --format '{{json .Swarm.RemoteManagers}}' (Addr of ${quoteShellWord(node)})`,
   );
-  const known = howToAnswer(directory) === null ? directory : 'DATA_DIRECTORY';
+  const known = getPlaceholderHint(directory) === null ? directory : 'DATA_DIRECTORY';
   const mode = agreed(
     all,
     'mode',
-    `on the host: ls -d ${shellWord(`${known}/etcd/member`)} (server if it is there, client if it is not)`,
+    `on the host: ls -d ${quoteShellWord(`${known}/etcd/member`)} (server if it is there, client if it is not)`,
   );
   const port = (fact: keyof HostFacts, variable: string, standard: number) => {
     // A client host runs no etcd, so nobody is asked for its ports.
@@ -109,11 +109,11 @@ function hostFrom(all: Merged['all']): unknown {
     ...(key === undefined || key === id
       ? {}
       : {
-          service: openQuestion(
+          service: createPlaceholder(
             `on the host: docker ps --all (the name with _${key} in it, up to its first dot)`,
           ),
         }),
-    machineId: openQuestion(
+    machineId: createPlaceholder(
       'on the host: cat /etc/machine-id (or null without quotes: then only the addresses are checked)',
     ),
     ...(remarks.length === 0 ? {} : { notes: remarks.join(' ') }),
@@ -130,9 +130,9 @@ function agreed<Source extends { readonly source: string }, Key extends keyof So
   const different = new Map(said.map((source) => [JSON.stringify(source[key]), source]));
   if (different.size > 1) {
     const words = [...different].map(([text, { source }]) => `${source} says ${text}`);
-    return openQuestion(`${words.join(', ')}: which is right?`);
+    return createPlaceholder(`${words.join(', ')}: which is right?`);
   }
-  return said[0]?.[key] ?? (how === null ? null : openQuestion(how));
+  return said[0]?.[key] ?? (how === null ? null : createPlaceholder(how));
 }
 
 /** The id of the cluster, unless it is one that nobody chose. */
@@ -144,7 +144,7 @@ function clusterName(sources: readonly Facts[]): string {
     /^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$/u.test(id) &&
     !/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/u.test(id);
   if (chosen && ids.size === 1) return id;
-  return openQuestion('choose a name: at most 40 lower-case letters, digits and hyphens');
+  return createPlaceholder('choose a name: at most 40 lower-case letters, digits and hyphens');
 }
 
 function notesOf(

@@ -1,8 +1,8 @@
 // A stack file of Docker Swarm -> facts about the Control Plane services in it.
 
 import { LineCounter, parseDocument } from 'yaml';
-import type { Diagnostic, Position } from '../diagnostic.ts';
-import { known, membersOf } from '../members.ts';
+import type { Diagnostic, Position } from '../diagnostics/diagnostic.ts';
+import { asRecord, omitUndefined } from '../util/objects.ts';
 import type { Facts, HostFacts } from './facts.ts';
 
 /** Why a stack file cannot be used, and where. */
@@ -13,7 +13,7 @@ export interface StackProblem extends Pick<Diagnostic, 'what' | 'why' | 'remedy'
 type Values = Readonly<Record<string, unknown>>;
 
 /** The facts in a stack file, or its problems. */
-export function factsOfStack(text: string, source: string): Facts | readonly StackProblem[] {
+export function readStackFacts(text: string, source: string): Facts | readonly StackProblem[] {
   const lineCounter = new LineCounter();
   const document = parseDocument(text, { merge: true, lineCounter, prettyErrors: false });
   const broken = document.errors.map(({ message, pos }) => {
@@ -22,8 +22,8 @@ export function factsOfStack(text: string, source: string): Facts | readonly Sta
   });
   if (broken.length > 0) return broken;
   // No limit for aliases: hosts share anchors, and only a few levels of the value are looked at.
-  const { services } = membersOf(document.toJS({ maxAliasCount: -1 }));
-  const found = servicesIn(membersOf(services));
+  const { services } = asRecord(document.toJS({ maxAliasCount: -1 }));
+  const found = servicesIn(asRecord(services));
   if (found.length === 0) {
     const none = 'no service of it is a Control Plane: none has its image or sets PGEDGE_HOST_ID';
     return [unusable(text.trim() === '' ? 'the file is empty' : none)];
@@ -32,7 +32,7 @@ export function factsOfStack(text: string, source: string): Facts | readonly Sta
   if (shared !== undefined) {
     return [
       {
-        what: `${shared[0]} is one ${membersOf(shared[1].deploy).mode ?? 'replicated'} service for all hosts`,
+        what: `${shared[0]} is one ${asRecord(shared[1].deploy).mode ?? 'replicated'} service for all hosts`,
         why: 'plan stops and starts the Control Plane of one host at a time.',
         remedy:
           'Give each host its own service, with a placement constraint, as the installation guide of the Control Plane does.',
@@ -60,7 +60,7 @@ function unusable(what: string, position: Position | null = null): StackProblem 
 
 /** The services of the Control Plane: by image, by settings, or by the image of another one. */
 function servicesIn(services: Values): readonly (readonly [string, Values])[] {
-  const all = Object.entries(services).map(([key, service]) => [key, membersOf(service)] as const);
+  const all = Object.entries(services).map(([key, service]) => [key, asRecord(service)] as const);
   const isNamed = ({ image, environment }: Values) => {
     const settings = environmentOf(environment);
     return (
@@ -76,7 +76,7 @@ function servicesIn(services: Values): readonly (readonly [string, Values])[] {
 
 /** Whether a service runs on several hosts. */
 function isShared({ deploy }: Values): boolean {
-  const { mode, replicas, placement } = membersOf(deploy);
+  const { mode, replicas, placement } = asRecord(deploy);
   const isBound = constraintsOf(placement).some((each) =>
     /^\s*node\.(id|hostname)\s*==/u.test(each),
   );
@@ -118,7 +118,7 @@ function factsOfService(
   return {
     host: {
       serviceKey: key,
-      ...known({
+      ...omitUndefined({
         id: setting('PGEDGE_HOST_ID'),
         addresses: addressesOf(setting),
         mode: mode === 'server' || mode === 'client' ? mode : undefined,
@@ -129,7 +129,7 @@ function factsOfService(
         node: nodeOf(service.deploy),
       }),
     },
-    cluster: known({
+    cluster: omitUndefined({
       scheme: hasCertificates ? 'https' : isComplete ? 'http' : undefined,
       caCert: path('PGEDGE_HTTP__CA_CERT'),
       clientCert: path('PGEDGE_HTTP__CLIENT_CERT'),
@@ -153,7 +153,7 @@ function addressesOf(
 function environmentOf(given: unknown): ReadonlyMap<string, string> {
   const entries = Array.isArray(given)
     ? given.map((each) => /^([^=]*)(?:=(.*))?$/su.exec(scalar(each))?.slice(1) ?? [])
-    : Object.entries(membersOf(given));
+    : Object.entries(asRecord(given));
   return new Map(entries.map(([name, value]) => [String(name), scalar(value ?? `\${${name}}`)]));
 }
 
@@ -170,7 +170,7 @@ interface Mount {
 /** What is mounted from the host. */
 function mountsOf(given: unknown): readonly Mount[] {
   return (Array.isArray(given) ? given : []).flatMap((volume: unknown): readonly Mount[] => {
-    const { source, target } = membersOf(volume);
+    const { source, target } = asRecord(volume);
     const [from = '', to = ''] =
       typeof volume === 'string' ? volume.split(':') : [scalar(source), scalar(target)];
     return from.startsWith('/') && to.startsWith('/') ? [{ source: from, target: to }] : [];
@@ -187,13 +187,13 @@ function hostPath(path: string | undefined, mounts: readonly Mount[]): string | 
 
 /** The Swarm node that a service is bound to. */
 function nodeOf(deploy: unknown): string | undefined {
-  return constraintsOf(membersOf(deploy).placement)
+  return constraintsOf(asRecord(deploy).placement)
     .map((each) => /^\s*node\.id\s*==\s*([a-z0-9]+)\s*$/u.exec(each)?.[1])
     .find(Boolean);
 }
 
 function constraintsOf(placement: unknown): readonly string[] {
-  const { constraints } = membersOf(placement);
+  const { constraints } = asRecord(placement);
   return Array.isArray(constraints) ? constraints.map(scalar) : [];
 }
 

@@ -2,7 +2,7 @@
 
 import { isIPv4, isIPv6 } from 'node:net';
 import ip from 'ipaddr.js';
-import type { Code } from '../codes.ts';
+import type { Code } from '../diagnostics/codes.ts';
 
 const hostName =
   /^([0-9A-Za-z]([0-9A-Za-z-]{0,61}[0-9A-Za-z])?\.)*[0-9A-Za-z]([0-9A-Za-z-]{0,61}[0-9A-Za-z])?$/u;
@@ -28,12 +28,12 @@ function canonicalIPv6(text: string): string {
 }
 
 /** What a text that is no address is read as by programs that know octal and hexadecimal parts. */
-export function otherReading(text: string): string | null {
+export function parseLegacyAddress(text: string): string | null {
   return ip.IPv4.isValid(text) ? ip.IPv4.parse(text).toString() : null;
 }
 
 /** Why an address in its one spelling is not that of one machine, as others see it; or null. */
-export function unfitAddress(
+export function findAddressProblem(
   address: string,
 ): { readonly code: Extract<Code, 'INV028' | 'INV050'>; readonly kind: string } | null {
   const range = ip.isValid(address) ? rangeOf(address) : localName.test(address) ? 'loopback' : '';

@@ -7,8 +7,18 @@ import {
   parseTree,
   printParseErrorCode,
 } from 'jsonc-parser';
-import { characterWords, cut, plainForm, surprise } from '../characters.ts';
-import { type Diagnostic, diagnostic, type Position, type Span } from '../diagnostic.ts';
+import {
+  createDiagnostic,
+  type Diagnostic,
+  type Position,
+  type Span,
+} from '../diagnostics/diagnostic.ts';
+import {
+  describeCharacter,
+  findUnusualCharacter,
+  toAsciiLookalike,
+  truncate,
+} from '../util/characters.ts';
 
 /** Keys and indices from the root of the text to a value. */
 export type Path = readonly (string | number)[];
@@ -73,12 +83,12 @@ export function readJson(text: string, file: string): Reading {
     const remedy = 'Check that this file is the inventory.';
     const problem =
       tokens > mostTokens
-        ? diagnostic('BUN019', at, {
+        ? createDiagnostic('BUN019', at, {
             what: `more than ${mostTokens} values, keys, brackets and commas up to here`,
             why: 'An inventory of a thousand hosts has fewer than 100000.',
             remedy,
           })
-        : diagnostic('INV014', at, {
+        : createDiagnostic('INV014', at, {
             what: `more than ${deepest} brackets are open here`,
             why: 'An inventory has only a few levels.',
             remedy,
@@ -88,7 +98,11 @@ export function readJson(text: string, file: string): Reading {
   if (tokens === 0) {
     const what = text.trim() === '' ? 'the file is empty' : 'the file has only comments';
     return unreadable([
-      diagnostic('INV001', file, { what, why: 'There is nothing to check.', remedy: howToBegin }),
+      createDiagnostic('INV001', file, {
+        what,
+        why: 'There is nothing to check.',
+        remedy: howToBegin,
+      }),
     ]);
   }
 
@@ -96,7 +110,7 @@ export function readJson(text: string, file: string): Reading {
   const tree = parseTree(text, errors, { allowTrailingComma: true });
   const syntax = firstOfEachLine(errors.slice(0, mostProblems), position).map((error) => {
     const { words, remedy, part } = syntaxProblem(error, text);
-    return diagnostic('INV001', [file, span(part)], {
+    return createDiagnostic('INV001', [file, span(part)], {
       what: `not JSON: ${words}`,
       why: 'Nothing else can be checked until the file is valid JSON.',
       remedy,
@@ -109,8 +123,8 @@ export function readJson(text: string, file: string): Reading {
     if (repeated.length >= mostProblems) return;
     const at = position(first.offset);
     repeated.push(
-      diagnostic('INV003', [file, span(again)], {
-        what: `duplicate key "${cut(key, 60)}", first at ${at.line}:${at.column}`,
+      createDiagnostic('INV003', [file, span(again)], {
+        what: `duplicate key "${truncate(key, 60)}", first at ${at.line}:${at.column}`,
         why: 'JSON readers disagree on which of the two to use.',
         remedy: 'Remove one of the two.',
       }),
@@ -170,13 +184,13 @@ function syntaxProblem(
   if (code === 'InvalidCharacter') {
     const at = token.search(/\p{Cc}/u);
     return {
-      words: `${at < 0 ? 'a control character' : characterWords(token.charAt(at))} in a string`,
+      words: `${at < 0 ? 'a control character' : describeCharacter(token.charAt(at))} in a string`,
       remedy: 'Remove it, or write it as an escape: \\t for a tab, \\n for a line feed.',
       part: { offset: offset + Math.max(0, at), length: 1 },
     };
   }
   // Any other character is fine in a string.
-  const strange = token.startsWith('"') ? null : surprise(token);
+  const strange = token.startsWith('"') ? null : findUnusualCharacter(token);
   if (strange === null) {
     return {
       words: syntaxWords[code] ?? 'syntax error',
@@ -184,9 +198,9 @@ function syntaxProblem(
       part: { offset, length: Math.max(1, length) },
     };
   }
-  const plain = plainForm(strange);
+  const plain = toAsciiLookalike(strange);
   const part = { offset: offset + token.indexOf(strange), length: strange.length };
-  const words = characterWords(strange);
+  const words = describeCharacter(strange);
   return {
     words: `${words} outside of a string`,
     remedy: plain === null ? 'Remove it.' : `Write ${plainWords[plain] ?? plain} instead.`,

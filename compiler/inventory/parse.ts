@@ -1,13 +1,20 @@
 // The text of an inventory -> an Inventory, or all of its problems with their positions.
 
 import type * as z from 'zod';
-import { characterWords, cut, surprise } from '../characters.ts';
-import { type Code, isCode } from '../codes.ts';
-import { type Diagnostic, diagnostic, hasErrors, nearest, sortDiagnostics } from '../diagnostic.ts';
-import { compareHosts, type Host } from '../hosts.ts';
-import { isObject, membersOf } from '../members.ts';
-import { namedBecause } from '../quorum.ts';
+import { compareHosts, type Host } from '../cluster/hosts.ts';
+import { namedBecause } from '../cluster/quorum.ts';
+import { type Code, isCode } from '../diagnostics/codes.ts';
+import {
+  createDiagnostic,
+  type Diagnostic,
+  findClosestMatch,
+  hasErrors,
+  sortDiagnostics,
+} from '../diagnostics/diagnostic.ts';
+import { describeCharacter, findUnusualCharacter, truncate } from '../util/characters.ts';
+import { asRecord, isObject } from '../util/objects.ts';
 import { canonicalAddress } from './address.ts';
+import { type DetectedFileType, detectJsonType, detectTextType } from './file-type.ts';
 import {
   howToBegin,
   type Locate,
@@ -16,9 +23,8 @@ import {
   type Reading,
   readJson,
 } from './json.ts';
-import { type OtherKind, otherKind, otherText } from './kind.ts';
-import { howToAnswer } from './question.ts';
-import { crossFieldProblems, type Draft, type DraftHost, withLost } from './rules.ts';
+import { getPlaceholderHint } from './placeholder.ts';
+import { checkInventoryRules, type Draft, type DraftHost, markHostsLost } from './rules.ts';
 import {
   apiObject,
   hostObject,
@@ -33,7 +39,7 @@ import {
 } from './schema.ts';
 
 /** `diagnostics` holds only warnings if ok, and at least one error if not. */
-export type Parsed =
+export type ParseResult =
   | {
       readonly ok: true;
       readonly inventory: Inventory;
@@ -51,14 +57,14 @@ export type Parsed =
  * @param lost host ids given with `--lost`
  * @param irrelevant problems between fields that do not matter to the caller
  */
-export function parse(
+export function parseInventory(
   text: string,
   file: string,
   lost: readonly string[] = [],
   irrelevant: ReadonlySet<Code> = new Set(),
-): Parsed {
+): ParseResult {
   const reading = readJson(text, file);
-  const other = reading.broken ? otherText(text, file) : otherKind(reading.value, file);
+  const other = reading.broken ? detectTextType(text, file) : detectJsonType(reading.value, file);
   if (other !== null) return { ok: false, diagnostics: [wrongFile(other, file)] };
   if (reading.broken) return { ok: false, diagnostics: sortDiagnostics(reading.diagnostics) };
   let checked = inventoryObject.safeParse(reading.value);
@@ -72,7 +78,7 @@ export function parse(
   const diagnostics = sortDiagnostics([
     ...reading.diagnostics,
     ...issues.flatMap((issue) => fieldProblems(issue, reading, file)),
-    ...crossFieldProblems(draft, file, reading.locate).filter(({ code }) => !irrelevant.has(code)),
+    ...checkInventoryRules(draft, file, reading.locate).filter(({ code }) => !irrelevant.has(code)),
   ]);
   if (!checked.success || hasErrors(diagnostics)) return { ok: false, diagnostics };
   // If the declared losses leave a quorum, they do not decide what is recovered.
@@ -81,8 +87,8 @@ export function parse(
   return { ok: true, inventory, locate: reading.locate, diagnostics };
 }
 
-function wrongFile({ what, command }: OtherKind, file: string): Diagnostic {
-  return diagnostic('INV060', [file, { line: 1, column: 1 }], {
+function wrongFile({ what, command }: DetectedFileType, file: string): Diagnostic {
+  return createDiagnostic('INV060', [file, { line: 1, column: 1 }], {
     what: `this is ${what}, not an inventory`,
     why: 'Another command reads it.',
     remedy: `Use: ${command}`,
@@ -92,7 +98,7 @@ function wrongFile({ what, command }: OtherKind, file: string): Diagnostic {
 /** Fills in what depends on other fields, and sorts the hosts. */
 function resolve(text: InventoryText, lost: readonly string[], isKept: boolean): Inventory {
   const { cluster, notes, swarm, api, before, recovery } = text;
-  const hosts = withLost(text.hosts, lost).map(
+  const hosts = markHostsLost(text.hosts, lost).map(
     (host): Host => ({
       id: host.id,
       addresses: firstAndRest(host.addresses.map((each) => canonicalAddress(each) ?? each)),
@@ -139,11 +145,11 @@ function wholeDraft(
 
 /** Every field that is valid on its own, whatever is wrong in the others. */
 function soundParts(value: unknown, lost: readonly string[]): Draft {
-  const { hosts, swarm, recovery, api } = membersOf(value);
-  const { snapshot } = membersOf(recovery);
+  const { hosts, swarm, recovery, api } = asRecord(value);
+  const { snapshot } = asRecord(recovery);
   return {
     hosts: (Array.isArray(hosts) ? hosts : []).map((host: unknown, index): DraftHost => {
-      const { ports } = membersOf(host);
+      const { ports } = asRecord(host);
       const sound = soundFields(hostObject.shape, host);
       return { ...sound, ports: soundFields(portsObject.unwrap().shape, ports), index };
     }),
@@ -163,7 +169,7 @@ function soundFields<Shape extends Readonly<Record<string, z.ZodType>>>(
   value: unknown,
 ): { readonly [Key in keyof Shape]?: z.output<Shape[Key]> } {
   if (value !== undefined && !isObject(value)) return {};
-  const given = membersOf(value);
+  const given = asRecord(value);
   const entries = Object.entries(shape).flatMap(([key, field]) => {
     const checked = field.safeParse(given[key]);
     return checked.success ? [[key, checked.data]] : [];
@@ -193,10 +199,10 @@ function fieldProblems(issue: Issue, reading: Reading, file: string): readonly D
   const path = plainPath(issue.path);
   const label = labelOf(path);
   const say = (code: Code, words: Pick<Diagnostic, 'what' | 'why' | 'remedy'>) =>
-    diagnostic(code, [file, reading.locate(path)], words);
+    createDiagnostic(code, [file, reading.locate(path)], words);
   const { found, parent, value } = lookUp(reading.value, path);
   const key = path.at(-1);
-  const how = howToAnswer(value);
+  const how = getPlaceholderHint(value);
   if (how !== null) {
     return [
       say('INV061', {
@@ -297,10 +303,10 @@ function unknownKey(
 ): Diagnostic {
   // The message of the schema is the list of known keys.
   const known = issue.message.split(' ');
-  const close = nearest(key, known);
+  const close = findClosestMatch(key, known);
   const position = reading.locateKey([...path, key]);
-  return diagnostic('INV004', [file, position], {
-    what: `unknown key "${cut(key, 60)}" in ${labelOf(path) || 'the inventory'}`,
+  return createDiagnostic('INV004', [file, position], {
+    what: `unknown key "${truncate(key, 60)}" in ${labelOf(path) || 'the inventory'}`,
     why: `The key would be ignored and a default used instead.${strangeness(key)}`,
     remedy: close === null ? knownHere(known) : `Did you mean "${close}"?`,
   });
@@ -344,7 +350,7 @@ function remedyForType(value: unknown, wanted: string): string {
 }
 
 function wrongWord(label: string, value: string, options: readonly string[]) {
-  const close = nearest(value, options);
+  const close = findClosestMatch(value, options);
   return {
     what: `${label} is ${show(value)}`,
     why: `It must be ${options.length > 1 ? 'one of ' : ''}${quoted(options)}.${strangeness(value)}`,
@@ -392,13 +398,13 @@ function typeName(value: unknown): string {
 }
 
 function show(value: unknown): string {
-  return cut(JSON.stringify(value) ?? String(value), 60);
+  return truncate(JSON.stringify(value) ?? String(value), 60);
 }
 
 /** Names the first character that is not printable ASCII, which may look as if it were. */
 function strangeness(value: unknown): string {
-  const strange = typeof value === 'string' ? surprise(value) : null;
-  return strange === null ? '' : ` It contains ${characterWords(strange)}.`;
+  const strange = typeof value === 'string' ? findUnusualCharacter(value) : null;
+  return strange === null ? '' : ` It contains ${describeCharacter(strange)}.`;
 }
 
 function quoted(words: readonly string[]): string {

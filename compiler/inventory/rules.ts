@@ -1,10 +1,10 @@
 // Valid parts of an inventory text -> the problems that concern several fields.
 
-import type { Code } from '../codes.ts';
-import { type Diagnostic, diagnostic } from '../diagnostic.ts';
-import type { Host } from '../hosts.ts';
-import { assess, chooseRecovery, isDeclared, type Voter } from '../quorum.ts';
-import { canonicalAddress, unfitAddress } from './address.ts';
+import type { Host } from '../cluster/hosts.ts';
+import { assessQuorum, chooseRecoveryHost, hasHostStates, type Voter } from '../cluster/quorum.ts';
+import type { Code } from '../diagnostics/codes.ts';
+import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { canonicalAddress, findAddressProblem } from './address.ts';
 import type { Locate, Path } from './json.ts';
 import { above, isInside, setAside, systemAt, systemDirectory, virtualDirectory } from './path.ts';
 import type { HostText, InventoryText } from './schema.ts';
@@ -34,13 +34,14 @@ type Say = (code: Code, path: Path | null, words: Words) => Diagnostic;
 type Rule = (draft: Draft, say: Say) => readonly Diagnostic[];
 
 /** All problems that concern several fields, unordered. Linear in the number of hosts. */
-export function crossFieldProblems(
+export function checkInventoryRules(
   draft: Draft,
   file: string,
   locate: Locate,
 ): readonly Diagnostic[] {
-  const say: Say = (code, path, words) => diagnostic(code, [file, path && locate(path)], words);
-  const known = { ...draft, hosts: withLost(draft.hosts, draft.lost) };
+  const say: Say = (code, path, words) =>
+    createDiagnostic(code, [file, path && locate(path)], words);
+  const known = { ...draft, hosts: markHostsLost(draft.hosts, draft.lost) };
   return rules.flatMap((rule) => rule(known, say));
 }
 
@@ -48,7 +49,7 @@ export function crossFieldProblems(
  * Applies `--lost`: these hosts become `lost`, unless their state is already more precise. If any host
  * has a state then, hosts without a state are alive.
  */
-export function withLost<H extends Partial<Pick<Host, 'id' | 'state'>>>(
+export function markHostsLost<H extends Partial<Pick<Host, 'id' | 'state'>>>(
   hosts: readonly H[],
   lost: readonly string[],
 ): readonly H[] {
@@ -257,7 +258,7 @@ function soundServices(draft: Draft, say: Say): readonly Diagnostic[] {
 function soundAddresses(draft: Draft, say: Say): readonly Diagnostic[] {
   return draft.hosts.flatMap((host) =>
     (host.addresses ?? []).flatMap((address, i) => {
-      const unfit = unfitAddress(spelling(address));
+      const unfit = findAddressProblem(spelling(address));
       if (unfit === null) return [];
       const { code, kind } = unfit;
       return [
@@ -443,7 +444,7 @@ function recoveryIsLost(
 function enoughServers(draft: Draft, say: Say): readonly Diagnostic[] {
   const voters = roster(draft);
   if (voters === null || voters.length === 0) return [];
-  const { servers } = assess({ hosts: voters });
+  const { servers } = assessQuorum({ hosts: voters });
   if (servers.length === 0) {
     return [
       say('INV033', ['hosts'], {
@@ -497,7 +498,7 @@ function quorumIsLost(draft: Draft, say: Say): readonly Diagnostic[] {
   // A misspelled --lost may be the deciding vote.
   const ids = new Set(voters.map(({ id }) => id));
   if (draft.lost.some((id) => id !== '' && !ids.has(id))) return [];
-  const quorum = assess({ hosts: voters });
+  const quorum = assessQuorum({ hosts: voters });
   if (quorum.servers.length === 0) return [];
   if (quorum.verdict === 'kept') {
     const absent = quorum.lost.length === 0 ? 'the lost hosts' : quorum.lost.join(', ');
@@ -514,7 +515,7 @@ function quorumIsLost(draft: Draft, say: Say): readonly Diagnostic[] {
     ];
   }
   if (draft.recovery.host !== null || quorum.verdict !== 'lost') return [];
-  if (chooseRecovery({ hosts: voters, recovery: { host: null } }) !== null) return [];
+  if (chooseRecoveryHost({ hosts: voters, recovery: { host: null } }) !== null) return [];
   return [
     say('INV035', ['hosts'], {
       what: `no server host is alive or replaced: ${quorum.words}`,
@@ -706,7 +707,7 @@ function roster(draft: Draft): readonly Voter[] | null {
 
 function declares(draft: Draft): boolean {
   const voters = roster(draft);
-  return voters === null || isDeclared({ hosts: voters });
+  return voters === null || hasHostStates({ hosts: voters });
 }
 
 /** The recovery host: as named or, if losses are declared, as chosen; null if it is not known. */
@@ -714,8 +715,8 @@ function recoveryHost(draft: Draft): DraftHost | null {
   const named = draft.recovery.host;
   if (named === undefined) return null;
   const voters = roster(draft);
-  if (named === null && (voters === null || !isDeclared({ hosts: voters }))) return null;
-  const id = named ?? chooseRecovery({ hosts: voters ?? [], recovery: { host: null } })?.host;
+  if (named === null && (voters === null || !hasHostStates({ hosts: voters }))) return null;
+  const id = named ?? chooseRecoveryHost({ hosts: voters ?? [], recovery: { host: null } })?.host;
   return draft.hosts.find((host) => host.id !== undefined && host.id === id) ?? null;
 }
 

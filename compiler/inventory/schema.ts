@@ -1,10 +1,10 @@
 // The zod object of an inventory: parsed JSON -> Inventory, and its JSON Schema.
 
 import * as z from 'zod';
-import { harmless } from '../characters.ts';
-import type { Code } from '../codes.ts';
-import { type Host, hostMode, hostState, type ValueOf } from '../hosts.ts';
-import { canonicalAddress, otherReading } from './address.ts';
+import { type Host, hostMode, hostState, type ValueOf } from '../cluster/hosts.ts';
+import type { Code } from '../diagnostics/codes.ts';
+import { escapeControls } from '../util/characters.ts';
+import { canonicalAddress, parseLegacyAddress } from './address.ts';
 import { absolutePath, deepPath, fits, fitsSocket, searchPath } from './path.ts';
 
 /** A checked inventory: defaults filled, hosts in the order of compareHosts, deeply readonly. */
@@ -80,7 +80,7 @@ const addressRule =
 
 /** The rule that an address breaks. Octal and hexadecimal parts are another address to some programs. */
 function addressWords(value: string): string {
-  const other = otherReading(value);
+  const other = parseLegacyAddress(value);
   return other === null
     ? addressRule
     : `${addressRule}; this is octal, hexadecimal or short, and some programs read ${other}`;
@@ -132,7 +132,7 @@ function deadline(wait: string, standard: number) {
 
 const notes = z
   .string()
-  .overwrite(harmless)
+  .overwrite(escapeControls)
   .nullable()
   .default(null)
   .meta({
@@ -348,7 +348,7 @@ export const recoveryObject = strict({
   because: z
     .string()
     .overwrite((text) =>
-      harmless(text)
+      escapeControls(text)
         .replace(/\s+/gu, ' ')
         .replace(/\p{Cf}/gu, ''),
     )

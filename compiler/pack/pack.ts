@@ -3,19 +3,19 @@
 import { lstatSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { manifestName, signatureName } from '../bundle/bundle.ts';
-import { bundleAround } from '../bundle/mark.ts';
+import { findEnclosingBundle } from '../bundle/detect.ts';
 import { isExecutable } from '../bundle/modes.ts';
+import { openStagingArea } from '../bundle/staging.ts';
 import { exists, isFile } from '../bundle/tree.ts';
-import { openWork } from '../bundle/work.ts';
-import { compareText } from '../characters.ts';
-import { adviser, type Diagnostic } from '../diagnostic.ts';
-import type { HostId } from '../hosts.ts';
-import { sha256 } from '../sha256.ts';
-import { messageOf } from '../text.ts';
+import type { HostId } from '../cluster/hosts.ts';
+import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { getErrorMessage } from '../io/read.ts';
+import { compareText } from '../util/characters.ts';
+import { sha256 } from '../util/sha256.ts';
 import { type Compressed, type Written, writeArchive } from './archive.ts';
-import { type Judged, judge } from './judge.ts';
-import { type Seen, seenInDirectory } from './seen.ts';
-import { sign } from './sign.ts';
+import { checkIntegrity, type IntegrityInput } from './integrity.ts';
+import { type ScannedFile, scanDirectory } from './scan.ts';
+import { signManifest } from './sign.ts';
 import type { Entry } from './tar.ts';
 
 /** What is asked for. */
@@ -51,21 +51,21 @@ export interface PackOutcome {
 }
 
 /** Packs a bundle that is complete and unchanged. An archive is never overwritten with other bytes. */
-export async function pack(directory: string, request: PackRequest): Promise<PackOutcome> {
+export async function packBundle(directory: string, request: PackRequest): Promise<PackOutcome> {
   request.progress('Checking the bundle');
-  let seen: Seen;
+  let seen: ScannedFile;
   try {
-    seen = seenInDirectory(directory);
+    seen = scanDirectory(directory);
   } catch (error) {
-    const what = `${directory} cannot be read: ${messageOf(error)}`;
+    const what = `${directory} cannot be read: ${getErrorMessage(error)}`;
     return failed(2, [problem('BUN035', directory, what)]);
   }
   const out = request.out ?? `${resolve(directory)}-packed`;
-  const around = bundleAround(join(out, 'archive'));
+  const around = findEnclosingBundle(join(out, 'archive'));
   if (around !== null) {
     return failed(2, [problem('BUN044', out, `${out} is in the bundle ${around}`)]);
   }
-  const { judged, diagnostics: found } = judge(directory, seen);
+  const { judged, diagnostics: found } = checkIntegrity(directory, seen);
   if (judged === null) return failed(2, found);
   // An archive has the right modes, also if the directory is on a file system without any.
   const diagnostics = found.filter(({ code }) => code !== 'BUN034');
@@ -76,7 +76,7 @@ export async function pack(directory: string, request: PackRequest): Promise<Pac
   const manifest = seen.texts.get(manifestName) ?? '';
   let signature = seen.texts.get(signatureName) ?? null;
   if (request.key !== null) {
-    const signed = sign(manifest, request.key);
+    const signed = signManifest(manifest, request.key);
     if (typeof signed === 'string') {
       const what = `${manifestName} cannot be signed with ${request.key}: ${signed}`;
       return failed(2, [problem('BUN040', request.key, what)]);
@@ -92,7 +92,7 @@ export async function pack(directory: string, request: PackRequest): Promise<Pac
   try {
     return await write({ directory, out, judged, seen, added }, request.progress);
   } catch (error) {
-    const what = `the archives cannot be written: ${messageOf(error)}`;
+    const what = `the archives cannot be written: ${getErrorMessage(error)}`;
     return failed(2, [problem('BUN038', out, what)]);
   }
 }
@@ -100,8 +100,8 @@ export async function pack(directory: string, request: PackRequest): Promise<Pac
 interface Packing {
   readonly directory: string;
   readonly out: string;
-  readonly judged: Judged;
-  readonly seen: Seen;
+  readonly judged: IntegrityInput;
+  readonly seen: ScannedFile;
   /** Entries that SHA256SUMS does not list. */
   readonly added: readonly Entry[];
 }
@@ -114,7 +114,7 @@ async function write(
   const { cluster, manifest, hosts, scripts, paths } = judged;
   const folder = `${cluster}-${manifest.slice(0, 12)}`;
   // In the directory and not next to it, which may be a mount point such as a USB stick.
-  const work = openWork(resolve(out, 'archives'));
+  const work = openStagingArea(resolve(out, 'archives'));
   const known: Compressed = new Map();
   try {
     mkdirSync(work.fresh);
@@ -162,7 +162,7 @@ function* entriesOf(
   directory: string,
   folder: string,
   paths: readonly string[],
-  seen: Seen,
+  seen: ScannedFile,
   added: readonly Entry[],
 ): Generator<Entry> {
   const others = new Map(added.map((entry) => [entry.path, entry]));
@@ -180,7 +180,7 @@ function* entriesOf(
   }
 }
 
-const problem = adviser({
+const problem = createDiagnosticFactory({
   BUN035: [
     'Only regular files with plain names can be part of a bundle.',
     'Give a directory that "plan compile" wrote.',

@@ -10,7 +10,7 @@ import { manifestName, signatureName } from '../bundle/bundle.ts';
 const namespace = 'plan-bundle';
 
 /** The text of a signature, or why there is none. ssh-keygen asks for a passphrase on the terminal. */
-export function sign(manifest: string, key: string): { readonly text: string } | string {
+export function signManifest(manifest: string, key: string): { readonly text: string } | string {
   return inFolder((folder) => {
     const file = join(folder, manifestName);
     writeFileSync(file, manifest);

@@ -2,11 +2,11 @@
 
 import { lstatSync } from 'node:fs';
 import { manifestName, signatureName } from '../bundle/bundle.ts';
-import { adviser, type Diagnostic } from '../diagnostic.ts';
-import type { HostId } from '../hosts.ts';
-import { messageOf } from '../text.ts';
-import { type Judged, judge } from './judge.ts';
-import { type Seen, seenInArchive, seenInDirectory } from './seen.ts';
+import type { HostId } from '../cluster/hosts.ts';
+import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { getErrorMessage } from '../io/read.ts';
+import { checkIntegrity, type IntegrityInput } from './integrity.ts';
+import { type ScannedFile, scanArchive, scanDirectory } from './scan.ts';
 import { checkSignature } from './sign.ts';
 
 /** What it must have besides. */
@@ -33,16 +33,16 @@ export interface Verified {
 }
 
 /** Recomputes every sum. Reads an archive without unpacking it. */
-export async function verify(target: string, request: VerifyRequest): Promise<Verified> {
-  let seen: Seen;
+export async function verifyBundle(target: string, request: VerifyRequest): Promise<Verified> {
+  let seen: ScannedFile;
   try {
     const isFolder = lstatSync(target).isDirectory();
-    seen = isFolder ? seenInDirectory(target) : await seenInArchive(target);
+    seen = isFolder ? scanDirectory(target) : await scanArchive(target);
   } catch (error) {
-    const what = `${target} cannot be read as a bundle: ${messageOf(error)}`;
+    const what = `${target} cannot be read as a bundle: ${getErrorMessage(error)}`;
     return { exit: 2, diagnostics: [problem('BUN039', target, what)], result: null };
   }
-  const { judged, diagnostics } = judge(target, seen);
+  const { judged, diagnostics } = checkIntegrity(target, seen);
   if (judged === null) return { exit: 2, diagnostics, result: null };
   const signature = signatureProblems(target, seen, request);
   if (signature.some(({ code }) => code === 'BUN043')) {
@@ -68,7 +68,7 @@ export async function verify(target: string, request: VerifyRequest): Promise<Ve
 
 function digestProblems(
   target: string,
-  { manifest }: Judged,
+  { manifest }: IntegrityInput,
   { digest }: VerifyRequest,
 ): readonly Diagnostic[] {
   if (digest === null || digest === manifest) return [];
@@ -78,7 +78,7 @@ function digestProblems(
 
 function signatureProblems(
   target: string,
-  { texts }: Seen,
+  { texts }: ScannedFile,
   { signer }: VerifyRequest,
 ): readonly Diagnostic[] {
   if (signer === null) return [];
@@ -90,7 +90,7 @@ function signatureProblems(
   return [problem(answer.ran ? 'BUN042' : 'BUN043', target, answer.ran ? what : answer.said)];
 }
 
-const problem = adviser({
+const problem = createDiagnosticFactory({
   BUN039: [
     'Only what can be read, and unpacked without harm, can be verified.',
     'Give a directory that "plan compile" wrote, or an archive that "plan pack" wrote.',

@@ -1,6 +1,6 @@
 // Host or plan -> the addresses, URLs and names by which others know it. Computed here and only here.
 
-import type { Host } from '../hosts.ts';
+import type { Host } from '../cluster/hosts.ts';
 import type { Plan } from './ir.ts';
 
 /** The port on which Swarm managers accept nodes; Docker has no setting for it. */

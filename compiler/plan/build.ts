@@ -1,28 +1,28 @@
 // Inventory + quorum + recovery host -> the plan.
 
+import type { Quorum, RecoveryChoice } from '../cluster/quorum.ts';
 import type { Inventory } from '../inventory/schema.ts';
-import type { Quorum, RecoveryChoice } from '../quorum.ts';
-import { version } from '../version.ts';
-import { digest, signed } from './digest.ts';
+import { getVersion } from '../util/version.ts';
+import { digestJson, withDigest } from './digest.ts';
 import { planFormat } from './format.ts';
 import type { Plan } from './ir.ts';
-import { scriptsOf } from './scripts.ts';
+import { planScripts } from './scripts.ts';
 
 /**
  * Builds the plan for one recovery host. Throws if the caller passes a quorum that is not lost, or a
  * host that is not there: both are our own bugs.
  */
-export function build(inventory: Inventory, quorum: Quorum, choice: RecoveryChoice): Plan {
+export function buildPlan(inventory: Inventory, quorum: Quorum, choice: RecoveryChoice): Plan {
   const { recovery, swarm, hosts } = inventory;
   const chosen = hosts.find(({ id }) => id === choice.host);
   if (chosen === undefined) throw new Error(`no host ${choice.host} to recover on`);
   const { tools, ...asked } = recovery;
   const { verdict, servers, lost, threshold, words } = quorum;
   if (verdict === 'kept') throw new Error('quorum is not lost: there is nothing to plan');
-  return signed({
+  return withDigest({
     format: planFormat as typeof planFormat,
     digest: '',
-    compiler: version(),
+    compiler: getVersion(),
     name: `${inventory.cluster}-${chosen.id}`,
     inventory: inventoryDigest(inventory),
     cluster: {
@@ -37,7 +37,7 @@ export function build(inventory: Inventory, quorum: Quorum, choice: RecoveryChoi
     },
     recovery: { ...asked, ...choice, toolsDirectory: tools.directory },
     quorum: { verdict, servers, lost, threshold, words },
-    scripts: scriptsOf(hosts, chosen, recovery.rejoin),
+    scripts: planScripts(hosts, chosen, recovery.rejoin),
   });
 }
 
@@ -50,5 +50,5 @@ function inventoryDigest(inventory: Inventory): string {
   const { because: _, ...recovery } = inventory.recovery;
   const { before: __, ...rest } = inventory;
   const hosts = inventory.hosts.map((host) => ({ ...host, notes: null }));
-  return digest({ ...rest, format: planFormat, notes: null, hosts, recovery });
+  return digestJson({ ...rest, format: planFormat, notes: null, hosts, recovery });
 }

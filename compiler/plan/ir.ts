@@ -1,9 +1,9 @@
 // The plan: one zod object, from which its types are inferred. Plain JSON; absence is null.
 
 import * as z from 'zod';
-import { absolutePath, id, line, resolvedHost, type ValueOf, word } from '../hosts.ts';
+import { absolutePath, id, line, resolvedHost, type ValueOf, word } from '../cluster/hosts.ts';
+import { quorumObject, recoveryChosen } from '../cluster/quorum.ts';
 import { apiObject, beforeObject, recoveryObject, swarmObject } from '../inventory/schema.ts';
-import { quorumObject, recoveryChosen } from '../quorum.ts';
 import { bundledTools } from '../tools/tool.ts';
 import { planFormat } from './format.ts';
 

@@ -48,7 +48,7 @@ function nameOf({ role, host, subject }: Named): string {
  * gap and have one width: the byte order of names is the order of execution, and no two names are equal
  * whatever the ids are. What may run at any time has no number.
  */
-export function pathsOf(scripts: readonly Named[]): readonly string[] {
+export function assignScriptPaths(scripts: readonly Named[]): readonly string[] {
   const total = new Map<string, number>();
   for (const { when } of scripts) total.set(when, (total.get(when) ?? 0) + 1);
   const used = new Map<string, number>();

@@ -1,18 +1,22 @@
 // Text of a plan.json of any release -> the plan that this compiler makes of its values, or why there is none.
 
-import { cut } from '../characters.ts';
-import { adviser, type Diagnostic, diagnostic } from '../diagnostic.ts';
-import { isInventory, shellWord } from '../inventory/kind.ts';
-import { parse } from '../inventory/parse.ts';
-import { isObject, membersOf } from '../members.ts';
-import { assess, recoveryCandidates } from '../quorum.ts';
+import { assessQuorum, listRecoveryCandidates } from '../cluster/quorum.ts';
+import {
+  createDiagnostic,
+  createDiagnosticFactory,
+  type Diagnostic,
+} from '../diagnostics/diagnostic.ts';
+import { isInventory, quoteShellWord } from '../inventory/file-type.ts';
+import { parseInventory } from '../inventory/parse.ts';
 import { bundledTools } from '../tools/tool.ts';
-import { version } from '../version.ts';
-import { build } from './build.ts';
-import { canonical, planDigest, signed } from './digest.ts';
+import { truncate } from '../util/characters.ts';
+import { asRecord, isObject } from '../util/objects.ts';
+import { getVersion } from '../util/version.ts';
+import { buildPlan } from './build.ts';
+import { planDigest, toCanonicalJson, withDigest } from './digest.ts';
 import { formatNumber, planFormat } from './format.ts';
 import type { Plan } from './ir.ts';
-import { sourceOf } from './source.ts';
+import { reconstructInventory } from './source.ts';
 
 /** A plan, or at least one error. */
 export type ReadPlan =
@@ -28,35 +32,39 @@ export function readPlan(text: string, file: string): ReadPlan {
   let digest: string;
   try {
     value = JSON.parse(text);
-    digest = planDigest(membersOf(value));
+    digest = planDigest(asRecord(value));
   } catch (error) {
     return refused('PLAN001', file, error instanceof Error ? error.message : 'not JSON');
   }
   if (isInventory(value)) return inventoryInstead(file);
-  const given = membersOf(value);
+  const given = asRecord(value);
   const number = formatNumber(given.format);
   if (number === null || number > (formatNumber(planFormat) ?? 0)) {
     const found = JSON.stringify(given.format) ?? '"none"';
-    return refused('PLAN002', file, `format is ${cut(found)}, not "${planFormat}" or an older one`);
+    return refused(
+      'PLAN002',
+      file,
+      `format is ${truncate(found)}, not "${planFormat}" or an older one`,
+    );
   }
   if (given.digest !== undefined && given.digest !== digest) {
-    const stated = cut(String(given.digest).slice(0, 12));
+    const stated = truncate(String(given.digest).slice(0, 12));
     const what = `the plan states digest ${stated}, and its content has ${digest.slice(0, 12)}`;
     return refused('PLAN005', file, what);
   }
   const tools = bundledTools.optional().safeParse(given.tools);
   if (!tools.success) return refused('PLAN003', file, 'tools is not a list of tools');
-  const parsed = parse(sourceOf(given), file);
+  const parsed = parseInventory(reconstructInventory(given), file);
   if (!parsed.ok) {
     const errors = parsed.diagnostics.filter(({ severity }) => severity === 'error');
     return refused('PLAN006', file, ...errors.map(({ what, code }) => `${what} (${code})`));
   }
-  const { host } = membersOf(given.recovery);
-  const choice = recoveryCandidates(parsed.inventory).find((each) => each.host === host);
+  const { host } = asRecord(given.recovery);
+  const choice = listRecoveryCandidates(parsed.inventory).find((each) => each.host === host);
   if (choice === undefined) return refused('PLAN007', file, edited('recovery.host'));
-  const built = build(parsed.inventory, assess(parsed.inventory), choice);
-  const plan = tools.data === undefined ? built : signed({ ...built, tools: tools.data });
-  const isOwn = given.format === planFormat && given.compiler === version();
+  const built = buildPlan(parsed.inventory, assessQuorum(parsed.inventory), choice);
+  const plan = tools.data === undefined ? built : withDigest({ ...built, tools: tools.data });
+  const isOwn = given.format === planFormat && given.compiler === getVersion();
   return isOwn && plan.digest !== digest
     ? refused(
         'PLAN007',
@@ -67,12 +75,12 @@ export function readPlan(text: string, file: string): ReadPlan {
 }
 
 function edited(place: string): string {
-  return `${cut(place)} is not what this compiler makes of the values in the plan`;
+  return `${truncate(place)} is not what this compiler makes of the values in the plan`;
 }
 
 /** Where two JSON values differ, such as `recovery.host`, in their order. */
 function differences(a: unknown, b: unknown, place = ''): readonly string[] {
-  if (canonical(a) === canonical(b)) return [];
+  if (toCanonicalJson(a) === toCanonicalJson(b)) return [];
   const isList = Array.isArray(a) && Array.isArray(b);
   if (!isList && !(isObject(a) && isObject(b))) return [place];
   const left: Readonly<Record<string, unknown>> = Object(a);
@@ -86,7 +94,7 @@ function differences(a: unknown, b: unknown, place = ''): readonly string[] {
 }
 
 const copyAgain = 'Copy plan.json from the bundle again, or change the inventory and compile it.';
-const problem = adviser({
+const problem = createDiagnosticFactory({
   PLAN001: ['It is cut short, or is another file.', copyAgain],
   PLAN002: [
     'This release reads its own plans and those of earlier releases.',
@@ -102,10 +110,10 @@ const problem = adviser({
 });
 
 function inventoryInstead(file: string): ReadPlan {
-  const found = diagnostic('PLAN002', file, {
+  const found = createDiagnostic('PLAN002', file, {
     what: 'this is an inventory, not a plan',
     why: 'Another command reads it.',
-    remedy: `Use: plan compile ${shellWord(file)}`,
+    remedy: `Use: plan compile ${quoteShellWord(file)}`,
   });
   return { ok: false, diagnostics: [found] };
 }

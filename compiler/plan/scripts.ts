@@ -1,8 +1,8 @@
 // Hosts + how they come back -> the scripts of a plan, in the order of execution.
 
-import type { Host } from '../hosts.ts';
+import type { Host } from '../cluster/hosts.ts';
 import type { Plan, Role, Script } from './ir.ts';
-import { pathsOf } from './names.ts';
+import { assignScriptPaths } from './names.ts';
 
 /** A script whose place in the order is not known yet. */
 type Unplaced = Pick<Script, 'role' | 'when'> & { readonly subject: Host; readonly host: Host };
@@ -11,7 +11,7 @@ type Unplaced = Pick<Script, 'role' | 'when'> & { readonly subject: Host; readon
  * A database update waits for every host of the database. So hosts are reattached before others are
  * removed, and removed before they join. Last come the scripts outside the recovery.
  */
-export function scriptsOf(
+export function planScripts(
   hosts: readonly Host[],
   chosen: Host,
   rejoin: Plan['recovery']['rejoin'],
@@ -79,7 +79,7 @@ function isRemoved(host: Host, guide: boolean): boolean {
 
 function placed(recovery: readonly Unplaced[], asides: readonly Unplaced[]): readonly Script[] {
   const all = [...recovery, ...asides];
-  const paths = pathsOf(
+  const paths = assignScriptPaths(
     all.map(({ role, when, host, subject }) => ({
       role,
       when,

@@ -1,19 +1,19 @@
 // A plan of any release -> the text of the inventory that it was compiled from.
 
-import { parse } from '../inventory/parse.ts';
-import { membersOf } from '../members.ts';
-import { namedBecause } from '../quorum.ts';
-import { canonical } from './digest.ts';
+import { namedBecause } from '../cluster/quorum.ts';
+import { parseInventory } from '../inventory/parse.ts';
+import { asRecord } from '../util/objects.ts';
+import { toCanonicalJson } from './digest.ts';
 import type { Plan } from './ir.ts';
 
 /**
  * The text of an inventory with the values of a plan. Every release states them in `cluster` and
  * `recovery`; what an older one does not state gets the default.
  */
-export function sourceOf(plan: unknown): string {
-  const { cluster, recovery } = membersOf(plan);
-  const { name, notes, stack, stackFile, dockerSocket, api, before, hosts } = membersOf(cluster);
-  const { host, chosen, because, revisionBump, toolsDirectory, ...asked } = membersOf(recovery);
+export function reconstructInventory(plan: unknown): string {
+  const { cluster, recovery } = asRecord(plan);
+  const { name, notes, stack, stackFile, dockerSocket, api, before, hosts } = asRecord(cluster);
+  const { host, chosen, because, revisionBump, toolsDirectory, ...asked } = asRecord(recovery);
   // plan/1 does not state how the recovery host was chosen, only why.
   const named = chosen === undefined ? because === namedBecause : chosen === 'named';
   return JSON.stringify({
@@ -34,8 +34,13 @@ export function sourceOf(plan: unknown): string {
 }
 
 /** Whether a plan was compiled from the inventory of this text, perhaps with `--lost`. */
-export function belongsTo(plan: Plan, text: string, file: string): boolean {
+export function isCompiledFrom(plan: Plan, text: string, file: string): boolean {
   const lost = plan.cluster.hosts.filter(({ state }) => state === 'lost').map(({ id }) => id);
-  const [parsed, own] = [parse(text, file, lost), parse(sourceOf(plan), file)];
-  return parsed.ok && own.ok && canonical(parsed.inventory) === canonical(own.inventory);
+  const [parsed, own] = [
+    parseInventory(text, file, lost),
+    parseInventory(reconstructInventory(plan), file),
+  ];
+  return (
+    parsed.ok && own.ok && toCanonicalJson(parsed.inventory) === toCanonicalJson(own.inventory)
+  );
 }

@@ -1,9 +1,9 @@
 // Text of what scripts have recorded on a host -> its entries, or what is wrong with it and where.
 
 import * as z from 'zod';
-import { type Diagnostic, diagnostic } from '../diagnostic.ts';
-import type { ValueOf } from '../hosts.ts';
-import { valueOfJson } from '../members.ts';
+import type { ValueOf } from '../cluster/hosts.ts';
+import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { tryParseJson } from '../util/objects.ts';
 
 /** What every line has. `run` is the same in the start and the end of one run on one host. */
 const common = {
@@ -57,7 +57,7 @@ export function readRecord(
   const lines = text.split('\n');
   for (const [at, line] of lines.entries()) {
     if (line === '') continue;
-    const read = entry.safeParse(valueOfJson(line));
+    const read = entry.safeParse(tryParseJson(line));
     if (read.success) entries.push(read.data);
     else diagnostics.push(unreadable(file, at + 1, at === lines.length - 1));
   }
@@ -96,7 +96,7 @@ function readLog(text: string): readonly Entry[] {
 }
 
 function unreadable(file: string, line: number, cut: boolean): Diagnostic {
-  return diagnostic(cut ? 'RCD002' : 'RCD001', [file, { line, column: 1 }], {
+  return createDiagnostic(cut ? 'RCD002' : 'RCD001', [file, { line, column: 1 }], {
     what: cut ? 'the last line is incomplete' : 'the line is no entry of a record',
     why: cut
       ? 'The machine was probably cut off while a script wrote it. The other lines are used.'

@@ -1,6 +1,6 @@
 // Entries of several hosts -> one timeline of runs, as data and as Markdown for a post-mortem.
 
-import { compareText } from '../characters.ts';
+import { compareText } from '../util/characters.ts';
 import type { Entry } from './read.ts';
 
 /** One run of a script with --apply. The fields of its end are null if it never wrote one. */
@@ -39,7 +39,7 @@ interface Statement {
 }
 
 /** The timeline of the entries, by time. The same entry in two files counts once. */
-export function timelineOf(entries: readonly Entry[]): Timeline {
+export function buildTimeline(entries: readonly Entry[]): Timeline {
   const distinct = [...new Map(entries.map((each) => [JSON.stringify(each), each])).values()];
   const sorted = distinct
     .map((entry) => ({ entry, time: utc(entry.time) }))
@@ -110,7 +110,7 @@ function person(login: string): string | null {
 }
 
 /** The timeline as Markdown. */
-export function timelineMarkdown({ runs, losses, confirmations }: Timeline): string {
+export function formatTimeline({ runs, losses, confirmations }: Timeline): string {
   const plans = [...new Set(runs.map(({ plan, incident }) => `${plan}, incident ${incident}`))];
   const first = runs[0]?.began ?? '';
   const last = runs.flatMap(({ ended }) => ended ?? []).at(-1);

@@ -1,8 +1,8 @@
 // Two sides -> what differs between them: values, scripts, and in scripts functions and lines.
 
-import { partsOf, readPage, type ScriptParts } from '../emit/parts.ts';
-import { sha256 } from '../sha256.ts';
-import type { Side } from './sides.ts';
+import { type ScriptParts, splitScript, summarizeScript } from '../emit/parts.ts';
+import { sha256 } from '../util/sha256.ts';
+import type { DiffInput } from './diff-input.ts';
 import { changedValues, type ValueChange } from './values.ts';
 
 /** How a value shows in the scripts. */
@@ -54,14 +54,14 @@ interface Spot {
 }
 
 /** Compares two sides. */
-export function diff(old: Side, now: Side): Difference {
+export function diffBundles(old: DiffInput, now: DiffInput): Difference {
   const values = planChanges(old, now).map((change) => {
     const places = { scripts: new Set<string>(), values: new Set<string>() };
     return { change, ...places, commands: new Set<string>(), also: new Set<string>() };
   });
   const found = new Map<string, Spot & { readonly scripts: string[] }>();
   const absent = new Set([...old.absent, ...now.absent]);
-  const textOf = ({ scripts, hosts }: Side, path: string) =>
+  const textOf = ({ scripts, hosts }: DiffInput, path: string) =>
     absent.has(hosts.get(path) ?? '') ? null : (scripts.get(path)?.() ?? null);
   for (const path of union(old.scripts, now.scripts)) {
     for (const spot of spotsOf(path, textOf(old, path), textOf(now, path))) {
@@ -109,7 +109,7 @@ function change(given: Omit<Change, 'what'>): Change {
   return { what, ...given };
 }
 
-function planChanges(old: Side, now: Side): readonly ValueChange[] {
+function planChanges(old: DiffInput, now: DiffInput): readonly ValueChange[] {
   const there = (plan: unknown) => (plan === undefined ? null : 'there');
   const changes = union(old.plans, now.plans).flatMap((folder) => {
     const [before, after] = [old.plans.get(folder), now.plans.get(folder)];
@@ -121,7 +121,7 @@ function planChanges(old: Side, now: Side): readonly ValueChange[] {
   return [...new Map(changes.map((each) => [JSON.stringify(each), each])).values()];
 }
 
-function fileChanges(old: Side, now: Side): readonly Change[] {
+function fileChanges(old: DiffInput, now: DiffInput): readonly Change[] {
   const { files: before } = old;
   const { files: after } = now;
   if (before === null || after === null) return [];
@@ -165,10 +165,10 @@ function wordOf(value: string): RegExp {
 function spotsOf(path: string, old: string | null, now: string | null): readonly Spot[] {
   if (old === now) return [];
   if (old === null || now === null) {
-    const titleOf = (text: string | null) => (text === null ? null : readPage(text).title);
+    const titleOf = (text: string | null) => (text === null ? null : summarizeScript(text).title);
     return [{ part: 'scripts', name: path, before: titleOf(old), after: titleOf(now) }];
   }
-  const [before, after] = [partsOf(old), partsOf(now)];
+  const [before, after] = [splitScript(old), splitScript(now)];
   const [functions, others] = [functionsOf(before), functionsOf(after)];
   // Scripts of two releases have nothing in common, and a list of all their lines helps nobody.
   if (![...functions].some(([name, text]) => others.get(name) === text)) {

@@ -2,13 +2,13 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { copiedAsText, manifestName, readManifest, signatureName } from '../bundle/bundle.ts';
-import { type ScriptHosts, scriptsElsewhere } from '../bundle/mark.ts';
+import { checkLineEndings, manifestName, readManifest, signatureName } from '../bundle/bundle.ts';
+import { type ScriptHosts, scriptsElsewhere } from '../bundle/detect.ts';
 import { isFile, walk } from '../bundle/tree.ts';
-import { type Diagnostic, diagnostic } from '../diagnostic.ts';
+import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { isRecoveryScript } from '../emit/parts.ts';
-import { sha256 } from '../sha256.ts';
-import { readText } from '../text.ts';
+import { readText } from '../io/read.ts';
+import { sha256 } from '../util/sha256.ts';
 
 /** A bundle that was opened. Its files are read one at a time: all of them may not fit in memory. */
 export interface OpenBundle {
@@ -27,7 +27,7 @@ export function openBundle(directory: string): OpenBundle | Diagnostic {
   if (!isFile(path)) return notABundle(directory, `there is no ${manifestName} in ${directory}`);
   const text = readText(path);
   if (typeof text !== 'string') return text;
-  const asText = copiedAsText(directory, text);
+  const asText = checkLineEndings(directory, text);
   if (asText !== null) return asText;
   const sums = readManifest(text);
   if (sums === null) return notABundle(directory, `${path} is not the ${manifestName} of a bundle`);
@@ -40,7 +40,7 @@ export function openBundle(directory: string): OpenBundle | Diagnostic {
 }
 
 function notABundle(file: string, what: string): Diagnostic {
-  return diagnostic('REV001', file, {
+  return createDiagnostic('REV001', file, {
     what,
     why: 'Without it nothing shows which files are part of the bundle.',
     remedy:
@@ -63,7 +63,7 @@ export function compareWithSums({ directory, sums, elsewhere }: OpenBundle): rea
     if (found === stated) return [];
     const what = found.length === 64 ? `is sha256:${found}` : found;
     return [
-      diagnostic('REV002', path, {
+      createDiagnostic('REV002', path, {
         what: `${path}: ${manifestName} states sha256:${stated}, the file ${what}`,
         why: 'It is not the file that was compiled and reviewed.',
         remedy: 'Do not use it. Copy the reviewed bundle again.',
@@ -73,7 +73,7 @@ export function compareWithSums({ directory, sums, elsewhere }: OpenBundle): rea
   const extra = walk(directory)
     .filter((path) => path !== manifestName && path !== signatureName && !sums.has(path))
     .map((path) =>
-      diagnostic('REV003', path, {
+      createDiagnostic('REV003', path, {
         what: `${path} is not listed in ${manifestName}`,
         why: 'It was not reviewed with the bundle and could be run by mistake.',
         remedy: 'Remove it from the bundle.',

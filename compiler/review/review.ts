@@ -2,12 +2,17 @@
 
 import { join } from 'node:path';
 import { isFile } from '../bundle/tree.ts';
-import { compareText } from '../characters.ts';
-import { type Diagnostic, diagnostic } from '../diagnostic.ts';
-import { linesOf, type ReadPiece, type ScriptKind, scriptReader } from '../emit/reading.ts';
-import { withoutWords } from '../hosts.ts';
-import { sha256 } from '../sha256.ts';
-import { inputName, readInput, readText } from '../text.ts';
+import { describeAbsentHosts } from '../cluster/hosts.ts';
+import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import {
+  countLines,
+  createReadingList,
+  type ReadPiece,
+  type ScriptKind,
+} from '../emit/review/reading-list.ts';
+import { inputName, readInput, readText } from '../io/read.ts';
+import { compareText } from '../util/characters.ts';
+import { sha256 } from '../util/sha256.ts';
 import { compareWithSums, type OpenBundle, openBundle, scriptAt } from './open.ts';
 
 /** `exit`: 0 nothing new, 1 something new or not as stated, 2 could not. */
@@ -125,7 +130,7 @@ function kindOf({ paths, title, page }: ScriptKind) {
   return {
     paths,
     title,
-    lines: linesOf(page),
+    lines: countLines(page),
     waits,
     guards: bodyOf('prove|guards'),
     commands: commands.filter((line) => line.startsWith('run ')),
@@ -152,7 +157,7 @@ function pieceOf(
 
 /** Every script, and the other files that can run. */
 function readScripts(bundle: OpenBundle) {
-  const reader = scriptReader();
+  const reader = createReadingList();
   const own: NamedDigest[] = [];
   const inventory = inventoryDigest(bundle);
   for (const [path, sum] of bundle.sums) {
@@ -165,7 +170,7 @@ function readScripts(bundle: OpenBundle) {
       sha256: digest,
       comparable: file === '' ? digest : sha256(withoutInventory(page ?? file, inventory)),
       name: `${what} ${path}`,
-      lines: file === '' ? 0 : linesOf(page ?? file),
+      lines: file === '' ? 0 : countLines(page ?? file),
       scripts: [path],
     });
   }
@@ -215,7 +220,7 @@ function severalTexts(pieces: readonly ReadPiece[]): readonly Diagnostic[] {
   return pieces.flatMap(({ name, digest, scripts: [file = ''] }) => {
     const expected = usual.get(name);
     if (expected === undefined || expected.digest === digest) return [];
-    return diagnostic('REV005', file, {
+    return createDiagnostic('REV005', file, {
       what: `${file}: ${name} is sha256:${digest}, in ${expected.scripts.length} other script(s) sha256:${expected.digest}`,
       why: 'A function is reviewed once, so it must have one text.',
       remedy: 'Do not run the script. Compile again and compare.',
@@ -233,7 +238,7 @@ async function readKnown(given: string): Promise<ReadonlySet<string> | Diagnosti
     if (line === '' || line.startsWith('#')) continue;
     const digest = /^([0-9a-f]{64}) {2}./u.exec(line)?.[1];
     if (digest === undefined) {
-      return diagnostic('REV006', [file, { line: index + 1, column: 1 }], {
+      return createDiagnostic('REV006', [file, { line: index + 1, column: 1 }], {
         what: `not a line of digests: ${line.slice(0, 80)}`,
         why: 'A line that is not understood could hide that something was not reviewed.',
         remedy: 'Print the file again with: plan review DIR --digests',
@@ -254,7 +259,7 @@ export function reviewWords(result: ReviewResult, known: string | null): string 
   const { directory, manifest, scripts, kinds, digests, fresh, functions, engine } = result;
   const lines = [...functions, ...engine].reduce((sum, each) => sum + each.lines, 0);
   const head = [
-    `${directory}: ${scripts} scripts of ${kinds.length} kinds${withoutWords(result.absent)}`,
+    `${directory}: ${scripts} scripts of ${kinds.length} kinds${describeAbsentHosts(result.absent)}`,
     `SHA256SUMS  sha256:${manifest}`,
     '            Compare this value with the one on paper.',
     '',

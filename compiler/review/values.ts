@@ -1,6 +1,6 @@
 // Two plans as JSON -> the values that differ, as people name them.
 
-import { membersOf } from '../members.ts';
+import { asRecord } from '../util/objects.ts';
 
 /** A value that was changed, added or removed. Null: it is not there. */
 export interface ValueChange {
@@ -34,16 +34,16 @@ export function changedValues(before: unknown, after: unknown): readonly ValueCh
 /** The scalars of a plan by name. A list of scalars is one name with several values. */
 function flat(plan: unknown): ReadonlyMap<string, readonly string[]> {
   const values = new Map<string, readonly string[]>();
-  const { cluster, recovery, quorum, ...rest } = membersOf(plan);
-  const { hosts, ...others } = membersOf(cluster);
+  const { cluster, recovery, quorum, ...rest } = asRecord(plan);
+  const { hosts, ...others } = asRecord(cluster);
   for (const host of Array.isArray(hosts) ? hosts : []) {
-    const { id, ...own } = membersOf(host);
+    const { id, ...own } = asRecord(host);
     values.set(`${id}`, ['in the cluster']);
     put(values, `${id}: `, own);
   }
   put(values, 'cluster ', others);
-  put(values, 'recovery ', membersOf(recovery));
-  put(values, 'quorum ', membersOf(quorum));
+  put(values, 'recovery ', asRecord(recovery));
+  put(values, 'quorum ', asRecord(quorum));
   if (typeof rest.inventory === 'string') {
     values.set('inventory digest', [rest.inventory.slice(0, 12)]);
   }
@@ -62,7 +62,7 @@ function put(
     if (Array.isArray(value)) {
       values.set(`${prefix}${key === 'addresses' ? 'address' : key}`, value.map(scalar));
     } else if (typeof value === 'object' && value !== null) {
-      put(values, `${prefix}${key}.`, membersOf(value));
+      put(values, `${prefix}${key}.`, asRecord(value));
     } else {
       values.set(`${prefix}${key}`, [scalar(value)]);
     }

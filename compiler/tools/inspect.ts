@@ -2,9 +2,9 @@
 
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { adviser, type Diagnostic, hasErrors } from '../diagnostic.ts';
-import { sha256 } from '../sha256.ts';
-import { readRegular } from '../text.ts';
+import { createDiagnosticFactory, type Diagnostic, hasErrors } from '../diagnostics/diagnostic.ts';
+import { readRegularFile } from '../io/read.ts';
+import { sha256 } from '../util/sha256.ts';
 import { readElf } from './elf.ts';
 import {
   type Architecture,
@@ -67,7 +67,7 @@ export function asPlanned(tools: readonly FoundTool[]): readonly BundledTool[] {
 /** The files of the tools. Throws if one is no longer what was inspected. */
 export function* toolFiles(tools: readonly FoundTool[]): Generator<ToolFile> {
   for (const tool of tools) {
-    const read = readRegular(tool.file, largest);
+    const read = readRegularFile(tool.file, largest);
     if (typeof read === 'string') throw new Error(`${tool.file}: ${read}`);
     const { bytes } = read;
     if (sha256(bytes) !== tool.sha256) throw new Error(`${tool.file} was changed in the meantime`);
@@ -84,7 +84,7 @@ export function plannedTools(folder: string, tools: readonly BundledTool[]): Ins
     const path = toolPath(tool);
     const places = [join(folder, path), join(folder, '..', path)];
     for (const file of places) {
-      const read = readRegular(file, largest);
+      const read = readRegularFile(file, largest);
       if (typeof read === 'string') continue;
       if (sha256(read.bytes) === tool.sha256) return { ...tool, file, ran: false };
       return problem('TOOL009', file, `the plan states sha256:${tool.sha256} for ${path}`);
@@ -136,7 +136,7 @@ function inspect(
       readonly diagnostics: readonly Diagnostic[];
       readonly tool: FoundTool;
     } {
-  const read = readRegular(file, largest);
+  const read = readRegularFile(file, largest);
   if (typeof read === 'string') {
     return { diagnostics: [problem('TOOL003', file, `${name} cannot be used: ${read}`)] };
   }
@@ -192,7 +192,7 @@ function incomplete(directory: string, found: readonly FoundTool[]): readonly Di
   });
 }
 
-const problem = adviser({
+const problem = createDiagnosticFactory({
   TOOL001: [
     'Without the directory there are no tools to take.',
     'Name a directory that can be read.',

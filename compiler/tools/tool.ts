@@ -1,7 +1,7 @@
 // What a tool is that travels with a bundle: its name, for which architecture, and where it lies.
 
 import * as z from 'zod';
-import { line, type ValueOf } from '../hosts.ts';
+import { line, type ValueOf } from '../cluster/hosts.ts';
 
 /** The tools that a bundle can carry. jq is optional, the others come together. */
 export const toolNames = ['etcd', 'etcdctl', 'etcdutl', 'jq'] as const;

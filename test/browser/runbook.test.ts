@@ -9,11 +9,11 @@ import { pathToFileURL } from 'node:url';
 import type { AxeResults, RunOptions } from 'axe-core';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { planAll } from '../../compiler/compile.ts';
-import { runbookView } from '../../compiler/emit/runbook.ts';
-import { emitRunbookHtml } from '../../compiler/emit/runbook-html.ts';
+import { emitRunbookHtml } from '../../compiler/emit/runbook/html.ts';
+import { buildRunbookView } from '../../compiler/emit/runbook/runbook.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
-import { parse } from '../../compiler/inventory/parse.ts';
+import { parseInventory } from '../../compiler/inventory/parse.ts';
+import { buildPlans } from '../../compiler/pipeline/compile.ts';
 import { pagesOf } from '../compiler/world.ts';
 import { examples, generated } from '../goldens.ts';
 import { startChromium } from './chromium.ts';
@@ -29,11 +29,11 @@ let browser: Browser;
 const runbooks = new Map<string, string>();
 
 function keep(name: string, inventory: string): void {
-  const parsed = parse(inventory, `${name}.json`);
+  const parsed = parseInventory(inventory, `${name}.json`);
   if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
-  const plans = planAll(parsed.inventory);
+  const plans = buildPlans(parsed.inventory);
   for (const plan of plans) {
-    const html = emitRunbookHtml(runbookView(plan, pagesOf(plan)), templates);
+    const html = emitRunbookHtml(buildRunbookView(plan, pagesOf(plan)), templates);
     runbooks.set(plans.length === 1 ? name : `${name}/${plan.recovery.host}`, html);
   }
 }

@@ -1,6 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { characterWords, plainForm, surprise, visible } from '../../compiler/characters.ts';
-import { parse } from '../../compiler/inventory/parse.ts';
+import { parseInventory } from '../../compiler/inventory/parse.ts';
+import {
+  describeCharacter,
+  escapeInvisible,
+  findUnusualCharacter,
+  toAsciiLookalike,
+} from '../../compiler/util/characters.ts';
 
 test.each<readonly [string, string, string | null]>([
   ['\u00a0', 'a non-breaking space (U+00A0)', ' '],
@@ -15,24 +20,24 @@ test.each<readonly [string, string, string | null]>([
   ['\u0007', 'a control character (U+0007)', null],
   ['\t', 'a tab (U+0009)', null],
 ])('%j has a name', (character, words, plain) => {
-  expect(characterWords(character)).toBe(words);
-  expect(plainForm(character)).toBe(plain);
-  expect(surprise(`a b${character}`)).toBe(character);
+  expect(describeCharacter(character)).toBe(words);
+  expect(toAsciiLookalike(character)).toBe(plain);
+  expect(findUnusualCharacter(`a b${character}`)).toBe(character);
 });
 
 test('nothing invisible is printed, and nothing else is changed', () => {
-  expect(visible('a\u00a0b\u200bc\u202ed\u3164\u001b[31m')).toBe(
+  expect(escapeInvisible('a\u00a0b\u200bc\u202ed\u3164\u001b[31m')).toBe(
     'a\\u{a0}b\\u{200b}c\\u{202e}d\\u{3164}\\u{1b}[31m',
   );
   const seen = 'plain, “quoted” – naïve 機械 😀';
-  expect(visible(seen)).toBe(seen);
+  expect(escapeInvisible(seen)).toBe(seen);
 });
 
 describe('in an inventory', () => {
   const base =
     '{"cluster": "acme", "hosts": [{"id": "h", "addresses": ["10.0.0.1"], "mode": "server"}]}';
   const found = (text: string) => {
-    const { diagnostics } = parse(text, 'f');
+    const { diagnostics } = parseInventory(text, 'f');
     return diagnostics.map(
       (each) =>
         `${each.column}-${each.endColumn} ${each.code}: ${each.what} | ${each.why} | ${each.remedy}`,

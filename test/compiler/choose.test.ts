@@ -4,8 +4,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test, vi } from 'vitest';
-import { type ChooseRequest, choose } from '../../compiler/choose.ts';
-import { compile } from '../../compiler/compile.ts';
+import { type ChooseRequest, chooseFromEvidence } from '../../compiler/pipeline/choose.ts';
+import { compileFile } from '../../compiler/pipeline/compile.ts';
 import { evidenceOf, type Special, snapshotOf } from './evidence/evidence.ts';
 import { inventoryText, type World } from './world.ts';
 
@@ -34,7 +34,7 @@ async function chosen(
   const out = join(folder, 'bundle');
   const destination = { directory: out, compareOnly: false };
   const request = { lost: [], without: [], strict: false, now, destination, ...changed };
-  const found = await choose(files, inventory, request, checks);
+  const found = await chooseFromEvidence(files, inventory, request, checks);
   return { ...found, out, codes: found.diagnostics.map(({ code }) => code) };
 }
 
@@ -53,7 +53,7 @@ test('the bundle is for the host that holds the most, and says why', async () =>
   expect(readFileSync(join(out, 'RUNBOOK.md'), 'utf8')).toContain('s-2: it holds the most');
   // Its inventory gives the same bundle again.
   const destination = { directory: out, compareOnly: true };
-  const again = await compile(
+  const again = await compileFile(
     join(out, 'inventory.json'),
     { lost: [], strict: false, destination },
     checks,
@@ -107,7 +107,12 @@ test.each([
 
 test('what cannot be read, and an inventory with errors', async () => {
   const request = { lost: [], without: [], strict: false, now, destination: null };
-  const none = await choose(['/nonexistent/e.json'], '/nonexistent/i.json', request, checks);
+  const none = await chooseFromEvidence(
+    ['/nonexistent/e.json'],
+    '/nonexistent/i.json',
+    request,
+    checks,
+  );
   expect([none.exit, none.diagnostics.map(({ code }) => code)]).toEqual([2, ['BUN001', 'BUN001']]);
   const { exit, codes } = await chosen(two, world, { lost: ['nobody'] });
   expect([exit, codes.length > 0]).toEqual([1, true]);

@@ -1,19 +1,19 @@
 import { describe, expect, test } from 'vitest';
-import { codes, explain, isCode } from '../../compiler/codes.ts';
+import { codes, explainCode, isCode } from '../../compiler/diagnostics/codes.ts';
 import {
+  createDiagnostic,
   type Diagnostic,
-  diagnostic,
+  findClosestMatch,
   hasErrors,
-  nearest,
   sortDiagnostics,
-} from '../../compiler/diagnostic.ts';
-import { formatDiagnostics } from '../../compiler/diagnostic-text.ts';
+} from '../../compiler/diagnostics/diagnostic.ts';
+import { formatDiagnostics } from '../../compiler/diagnostics/format.ts';
 import { fc } from '../tools/property.ts';
 
 const words = { what: 'what is wrong', why: 'A reason.', remedy: 'An act.' };
 
 function at(line: number, column: number, code: keyof typeof codes = 'INV004'): Diagnostic {
-  return diagnostic(code, ['inventory.json', { line, column }], words);
+  return createDiagnostic(code, ['inventory.json', { line, column }], words);
 }
 
 describe('formatDiagnostics', () => {
@@ -25,7 +25,7 @@ describe('formatDiagnostics', () => {
 
   test('with it: the line, and a caret under the value', () => {
     const position = { line: 10, column: 3, end: { line: 10, column: 7 } };
-    const given = diagnostic('INV004', ['inventory.json', position], words);
+    const given = createDiagnostic('INV004', ['inventory.json', position], words);
     const sources = new Map([['inventory.json', `${'\n'.repeat(9)}\t "é😀"\n`]]);
     expect(formatDiagnostics([given], { colour: false, sources }).split('\n').slice(0, 4)).toEqual([
       'inventory.json:10:3: error[INV004]: what is wrong',
@@ -44,7 +44,7 @@ describe('formatDiagnostics', () => {
   });
 
   test('without a place the file stands alone', () => {
-    const given = diagnostic('INV023', 'inventory.json', words);
+    const given = createDiagnostic('INV023', 'inventory.json', words);
     expect(formatDiagnostics([given], { colour: false })).toMatch(
       /^inventory\.json: warning\[INV023\]: what/u,
     );
@@ -76,7 +76,7 @@ describe('formatDiagnostics', () => {
 });
 
 test('a finding has its end, or else no position at all', () => {
-  const given = [at(1, 2), diagnostic('INV042', 'x', words)];
+  const given = [at(1, 2), createDiagnostic('INV042', 'x', words)];
   expect(given[0]).toMatchObject({ line: 1, column: 2, endLine: 1, endColumn: 2 });
   expect(given[1]).toMatchObject({ line: null, column: null, endLine: null, severity: 'error' });
 });
@@ -105,7 +105,7 @@ describe('nearest', () => {
     ['', null],
     ['a'.repeat(100), null],
   ])('%s -> %s', (word, want) => {
-    expect(nearest(word, known)).toBe(want);
+    expect(findClosestMatch(word, known)).toBe(want);
   });
 
   test('finds every known word behind one slip', () => {
@@ -113,7 +113,7 @@ describe('nearest', () => {
     fc.assert(
       fc.property(slip, ({ word, place }) => {
         const i = place % word.length;
-        expect(nearest(word.slice(0, i) + word.slice(i + 1), [word])).toBe(word);
+        expect(findClosestMatch(word.slice(0, i) + word.slice(i + 1), [word])).toBe(word);
       }),
     );
   });
@@ -121,7 +121,7 @@ describe('nearest', () => {
 
 describe('the catalogue', () => {
   test.each(Object.keys(codes))('%s has a page of its own', (code) => {
-    const page = explain(code);
+    const page = explainCode(code);
     expect(page).toMatch(new RegExp(`^${code} \\((error|warning|note)\\): \\S`, 'u'));
     expect(page).toMatch(/[.?)]\n$/u);
     for (const line of (page ?? '').split('\n').slice(1)) expect(line.length).toBeLessThan(81);
@@ -135,9 +135,9 @@ describe('the catalogue', () => {
   });
 
   test('small letters will do, and what is no code has no page', () => {
-    expect(explain('inv034')).toBe(explain('INV034'));
-    expect(explain('INV999')).toBeNull();
-    expect(explain('toString')).toBeNull();
+    expect(explainCode('inv034')).toBe(explainCode('INV034'));
+    expect(explainCode('INV999')).toBeNull();
+    expect(explainCode('toString')).toBeNull();
     expect(isCode('constructor')).toBe(false);
   });
 });

@@ -1,6 +1,6 @@
 import stringWidth from 'string-width';
 import { describe, expect, test } from 'vitest';
-import { excerpt } from '../../compiler/excerpt.ts';
+import { formatExcerpt } from '../../compiler/diagnostics/excerpt.ts';
 import { fc } from '../tools/property.ts';
 
 /** The excerpt of a text in which the marked part stands between brackets that are not part of it. */
@@ -9,7 +9,7 @@ function marked(text: string): readonly string[] | null {
   const lines = before.split(/\r\n|\r|\n/u);
   const column = (lines.at(-1) ?? '').length + 1;
   const end = column + text.indexOf('⟧') - before.length - 1;
-  return excerpt(text.replace('⟦', '').replace('⟧', ''), { line: lines.length, column, end });
+  return formatExcerpt(text.replace('⟦', '').replace('⟧', ''), { line: lines.length, column, end });
 }
 
 describe('a caret under the value', () => {
@@ -40,8 +40,8 @@ describe('a caret under the value', () => {
   });
 
   test('a position outside of the text has none', () => {
-    expect(excerpt('a\nb', { line: 3, column: 1, end: 2 })).toBeNull();
-    expect(excerpt('a\nb', { line: 2, column: 9, end: 10 })).toBeNull();
+    expect(formatExcerpt('a\nb', { line: 3, column: 1, end: 2 })).toBeNull();
+    expect(formatExcerpt('a\nb', { line: 2, column: 9, end: 10 })).toBeNull();
   });
 
   test('any text: two lines that fit, with the carets below what is marked', () => {
@@ -51,7 +51,7 @@ describe('a caret under the value', () => {
     fc.assert(
       fc.property(part, part, part, (before, value, after) => {
         const column = before.length + 1;
-        const shown = excerpt(before + value + after, {
+        const shown = formatExcerpt(before + value + after, {
           line: 1,
           column,
           end: column + value.length,

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import type { HostState } from '../../compiler/hosts.ts';
+import type { HostState } from '../../compiler/cluster/hosts.ts';
 import {
-  assess,
-  chooseRecovery,
-  isDeclared,
-  recoveryCandidates,
-  threshold,
+  assessQuorum,
+  chooseRecoveryHost,
+  hasHostStates,
+  listRecoveryCandidates,
+  quorumSize,
   type Voter,
-} from '../../compiler/quorum.ts';
+} from '../../compiler/cluster/quorum.ts';
 import { fc } from '../tools/property.ts';
 
 /** Hosts named host-1, host-2 ... with these states; null is not declared. */
@@ -63,13 +63,13 @@ describe('assess', () => {
       'N=4, quorum 3; no losses declared, lost with 2 or more',
     ],
   ])('%s', (_, hosts, want) => {
-    expect(assess({ hosts }).words).toBe(want);
+    expect(assessQuorum({ hosts }).words).toBe(want);
   });
 
   test('names the hosts in natural order', () => {
     const hosts = [...servers('alive', 'lost', 'gone')].reverse();
     const far: Voter = { id: 'host-10', mode: 'server', state: 'returning' };
-    expect(assess({ hosts: [far, ...hosts] })).toMatchObject({
+    expect(assessQuorum({ hosts: [far, ...hosts] })).toMatchObject({
       servers: ['host-1', 'host-2', 'host-3', 'host-10'],
       lost: ['host-2', 'host-3', 'host-10'],
       alive: ['host-1'],
@@ -83,8 +83,8 @@ describe('the arithmetic', () => {
   test('the threshold is the least number that is more than half', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 10_000 }), (n) => {
-        expect(threshold(n)).toBeGreaterThan(n / 2);
-        expect(threshold(n) - 1).toBeLessThanOrEqual(n / 2);
+        expect(quorumSize(n)).toBeGreaterThan(n / 2);
+        expect(quorumSize(n) - 1).toBeLessThanOrEqual(n / 2);
       }),
     );
   });
@@ -93,7 +93,7 @@ describe('the arithmetic', () => {
     const state = fc.constantFrom<HostState>('alive', 'returning', 'replaced', 'gone', 'lost');
     fc.assert(
       fc.property(fc.array(state, { minLength: 1, maxLength: 9 }), (states) => {
-        const { lost, alive, servers: all, verdict } = assess({ hosts: servers(...states) });
+        const { lost, alive, servers: all, verdict } = assessQuorum({ hosts: servers(...states) });
         expect([...lost, ...alive].sort()).toEqual([...all].sort());
         const survivors = states.filter((each) => each === 'alive').length;
         expect(verdict).toBe(survivors * 2 > states.length ? 'kept' : 'lost');
@@ -117,7 +117,7 @@ describe('chooseRecovery', () => {
     ['the named one', servers('alive', 'alive', 'lost', 'lost'), { host: 'host-2' }, 'host-2'],
     ['never a client', [client('a', 'alive'), ...servers('alive', 'lost')], none, 'host-1'],
   ])('%s', (_, hosts, recovery, want) => {
-    expect(chooseRecovery({ hosts, recovery })?.host).toBe(want);
+    expect(chooseRecoveryHost({ hosts, recovery })?.host).toBe(want);
   });
 
   test.each([
@@ -137,20 +137,20 @@ describe('chooseRecovery', () => {
     ],
     ['replaced', servers('gone', 'replaced'), none, /new machine/u],
   ])('says how and why: %s', (chosen, hosts, recovery, because) => {
-    const choice = chooseRecovery({ hosts, recovery });
+    const choice = chooseRecoveryHost({ hosts, recovery });
     expect(choice?.chosen).toBe(chosen);
     expect(choice?.because).toMatch(because);
   });
 });
 
 test('a state anywhere is a declaration', () => {
-  expect(isDeclared({ hosts: servers(null, null) })).toBe(false);
-  expect(isDeclared({ hosts: servers(null, 'alive') })).toBe(true);
+  expect(hasHostStates({ hosts: servers(null, null) })).toBe(false);
+  expect(hasHostStates({ hosts: servers(null, 'alive') })).toBe(true);
 });
 
 describe('recoveryCandidates', () => {
   const candidates = (hosts: readonly Voter[], host: string | null) =>
-    recoveryCandidates({ hosts, recovery: { host } }).map((each) => each.host);
+    listRecoveryCandidates({ hosts, recovery: { host } }).map((each) => each.host);
 
   test('before an incident: every server host, or the one named', () => {
     const hosts = [client('host-0', null), ...servers(null, null, null)];

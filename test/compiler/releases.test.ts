@@ -11,16 +11,16 @@ import { fileURLToPath } from 'node:url';
 import { brotliDecompressSync } from 'node:zlib';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import type { Checks } from '../../compiler/check/check.ts';
-import { choose } from '../../compiler/choose.ts';
 import { program } from '../../compiler/cli/program.ts';
-import { compile, emit, readPlanFile } from '../../compiler/compile.ts';
-import { pack } from '../../compiler/pack/pack.ts';
-import { verify } from '../../compiler/pack/verify.ts';
+import { packBundle } from '../../compiler/pack/pack.ts';
+import { verifyBundle } from '../../compiler/pack/verify.ts';
+import { chooseFromEvidence } from '../../compiler/pipeline/choose.ts';
+import { compileFile, emitFromPlan, readPlanFile } from '../../compiler/pipeline/compile.ts';
 import { readRecord } from '../../compiler/record/read.ts';
-import { timelineOf } from '../../compiler/record/timeline.ts';
-import { diff } from '../../compiler/review/diff.ts';
+import { buildTimeline } from '../../compiler/record/timeline.ts';
+import { diffBundles } from '../../compiler/review/diff.ts';
+import { openDiffInput } from '../../compiler/review/diff-input.ts';
 import { reviewBundle } from '../../compiler/review/review.ts';
-import { openSide } from '../../compiler/review/sides.ts';
 
 const fixtures = fileURLToPath(new URL('../fixtures/releases/', import.meta.url));
 const releases = readdirSync(fixtures);
@@ -65,7 +65,7 @@ function fieldsOf(value: unknown, place = ''): readonly string[] {
 const checks: Checks = { enabled: false, shellcheck: null, required: false, progress: () => {} };
 const declared = { lost: ['host-2', 'host-3'], strict: false };
 const newest = join(place, 'newest');
-const made = await compile(
+const made = await compileFile(
   join(place, '53a20cd/lost/inventory.json'),
   { ...declared, destination: { directory: newest, compareOnly: false } },
   checks,
@@ -76,7 +76,7 @@ test('plan compile --check of a bundle with --lost: it need not be repeated', as
   const inventory = join(newest, 'inventory.json');
   const check = (lost: readonly string[]) => {
     const destination = { directory: newest, compareOnly: true };
-    return compile(inventory, { lost, strict: false, destination }, checks);
+    return compileFile(inventory, { lost, strict: false, destination }, checks);
   };
   expect(await check([])).toMatchObject({ exit: 0, diagnostics: [], result: { state: 'same' } });
   expect(await check(['host-3'])).toMatchObject({ exit: 1 });
@@ -113,7 +113,7 @@ describe.each(releases)('of %s', (commit) => {
 
   test('plan emit: the bundle that this program compiles from the inventory', async () => {
     const again = join(place, `${commit}-again`);
-    const emitted = await emit(
+    const emitted = await emitFromPlan(
       bundle('lost/plan.json'),
       { directory: again, compareOnly: false },
       checks,
@@ -134,7 +134,7 @@ describe.each(releases)('of %s', (commit) => {
       const target = join(place, `${commit}-${name}`);
       cpSync(bundle(name), target, { recursive: true });
       const destination = { directory: target, compareOnly: false };
-      const { exit, result } = await compile(
+      const { exit, result } = await compileFile(
         bundle('lost/inventory.json'),
         { lost: ['host-1', 'host-2'], strict: false, destination },
         checks,
@@ -155,7 +155,7 @@ describe.each(releases)('of %s', (commit) => {
     ] as const) {
       const destination = { directory: bundle(name), compareOnly: true };
       const request = { lost, strict: false, destination };
-      const checked = await compile(bundle('lost/inventory.json'), request, checks);
+      const checked = await compileFile(bundle('lost/inventory.json'), request, checks);
       // A release whose bundles are the same byte for byte is no other one.
       const codes = checked.exit === 0 ? [] : ['BUN020'];
       expect(checked.diagnostics.map(({ code }) => code)).toEqual(codes);
@@ -165,12 +165,12 @@ describe.each(releases)('of %s', (commit) => {
   test('plan verify and plan pack: as stated, with the scripts of each host', async () => {
     for (const name of ['lost', 'before-the-incident']) {
       const out = join(place, `${commit}-${name}-packed`);
-      const packed = await pack(bundle(name), { out, key: null, progress: () => {} });
+      const packed = await packBundle(bundle(name), { out, key: null, progress: () => {} });
       expect(packed.diagnostics).toEqual([]);
       const archives = packed.result?.archives ?? [];
       expect(archives.map(({ host }) => host)).toEqual(['host-1', 'host-2', 'host-3', null]);
       for (const target of [bundle(name), ...archives.map(({ file }) => file)]) {
-        const verified = await verify(target, { digest: null, signer: null });
+        const verified = await verifyBundle(target, { digest: null, signer: null });
         expect(verified).toMatchObject({ exit: 0, diagnostics: [] });
       }
     }
@@ -184,9 +184,11 @@ describe.each(releases)('of %s', (commit) => {
 
   test('plan diff: bundles and plans', async () => {
     for (const old of ['lost', 'lost/plan.json']) {
-      const [before, after] = [await openSide(bundle(old)), await openSide(newest)];
+      const [before, after] = [await openDiffInput(bundle(old)), await openDiffInput(newest)];
       if (!('scripts' in before && 'scripts' in after)) throw new Error('not opened');
-      expect(diff(before, after).values.map(({ name }) => name)).not.toContain('host-1: address');
+      expect(diffBundles(before, after).values.map(({ name }) => name)).not.toContain(
+        'host-1: address',
+      );
     }
   });
 });
@@ -197,7 +199,11 @@ describe('of 53a20cd', () => {
 
   test('plan pack: the same bytes as then', async () => {
     const out = join(place, 'packed');
-    const packed = await pack(join(place, '53a20cd/lost'), { out, key: null, progress: () => {} });
+    const packed = await packBundle(join(place, '53a20cd/lost'), {
+      out,
+      key: null,
+      progress: () => {},
+    });
     expect(packed.result?.archives.map((each) => each.sha256)).toEqual([
       '3577afbd3d6aa58ffbab935444de96abd11de1f5cc51ba1731dfad0a7b50f198',
       'effac81a5bc40387e4e1bc6a86cbc467d87fbcd4201d7a9fa02d5637602b0e67',
@@ -214,7 +220,12 @@ describe('of 53a20cd', () => {
       now: Date.now() / 1000,
     };
     const inventory = join(place, '53a20cd/lost/inventory.json');
-    const chosen = await choose([left('evidence-host-1.json')], inventory, request, checks);
+    const chosen = await chooseFromEvidence(
+      [left('evidence-host-1.json')],
+      inventory,
+      request,
+      checks,
+    );
     expect(chosen).toMatchObject({
       exit: 0,
       diagnostics: [],
@@ -227,7 +238,7 @@ describe('of 53a20cd', () => {
       readRecord(readFileSync(left(`record-${host}.jsonl`), 'utf8'), host),
     );
     expect(read.flatMap(({ diagnostics }) => diagnostics)).toEqual([]);
-    const { runs } = timelineOf(read.flatMap(({ entries }) => entries));
+    const { runs } = buildTimeline(read.flatMap(({ entries }) => entries));
     expect(runs.map(({ status }) => status)).toEqual([0, 0, 0, 0, 0, 0]);
   });
 });

@@ -1,13 +1,13 @@
 // A few words -> a minimal legal inventory, parsed as any other.
 
-import { planAll } from '../../compiler/compile.ts';
-import { readPage } from '../../compiler/emit/parts.ts';
-import type { Pages } from '../../compiler/emit/runbook.ts';
-import { scriptEmitter } from '../../compiler/emit/script.ts';
+import type { Host, HostState } from '../../compiler/cluster/hosts.ts';
+import { summarizeScript } from '../../compiler/emit/parts.ts';
+import type { ScriptSummaries } from '../../compiler/emit/runbook/runbook.ts';
+import { createScriptEmitter } from '../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
-import type { Host, HostState } from '../../compiler/hosts.ts';
-import { parse } from '../../compiler/inventory/parse.ts';
+import { parseInventory } from '../../compiler/inventory/parse.ts';
 import type { Inventory } from '../../compiler/inventory/schema.ts';
+import { buildPlans } from '../../compiler/pipeline/compile.ts';
 import type { Plan } from '../../compiler/plan/ir.ts';
 
 /** States of server hosts s-1, s-2 ..., and of client hosts c-1, c-2 ...; `-` is not declared. */
@@ -41,25 +41,25 @@ export function inventoryText(
 
 /** The inventory of a world. Throws where it is refused. */
 export function inventoryOf(world: World): Inventory {
-  const parsed = parse(inventoryText(world), 'world.json');
+  const parsed = parseInventory(inventoryText(world), 'world.json');
   if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
   return parsed.inventory;
 }
 
 /** The first plan of a world. */
 export function planOf(world: World): Plan {
-  const [plan] = planAll(inventoryOf(world));
+  const [plan] = buildPlans(inventoryOf(world));
   if (plan === undefined) throw new Error('no plan');
   return plan;
 }
 
 /** The text of each script of a plan, by its path. */
 export function scriptTexts(plan: Plan): ReadonlyMap<string, string> {
-  const emitScript = scriptEmitter(plan, loadTemplates());
+  const emitScript = createScriptEmitter(plan, loadTemplates());
   return new Map(plan.scripts.map((script) => [script.path, emitScript(script).text]));
 }
 
 /** What the scripts of a plan say about themselves. */
-export function pagesOf(plan: Plan): Pages {
-  return new Map([...scriptTexts(plan)].map(([path, text]) => [path, readPage(text)]));
+export function pagesOf(plan: Plan): ScriptSummaries {
+  return new Map([...scriptTexts(plan)].map(([path, text]) => [path, summarizeScript(text)]));
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# recover.sh with the real scripts: one command for each log-in. test/looks/recover.bats has what it asks and says.
+# recover.sh with the real scripts: one command for each log-in. test/scripts/recover-prompts.bats has what it asks and says.
 load case
 
 # recover HOST [OPTION...]: the operator logs in there and runs it.

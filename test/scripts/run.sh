@@ -34,7 +34,7 @@ if [[ "${version}" == 'jq-1.6' ]]; then
 fi
 export BATS_LIB_PATH="${PWD}/node_modules"
 if (($# == 0)) || [[ ! -e "${*: -1}" ]]; then
-  set -- "$@" test/scripts test/hazards test/looks
+  set -- "$@" test/scripts test/hazards test/monitoring
 fi
 jobs=$(nproc)
 exec "${space[@]}" node_modules/bats/bin/bats --tap --timing --setup-suite-file "${PWD}/test/scripts/setup_suite.bash" \

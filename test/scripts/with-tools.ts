@@ -4,9 +4,9 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { planBundle, withTools } from '../../compiler/bundle/bundle.ts';
+import { emitPlanBundle, withTools } from '../../compiler/bundle/bundle.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
-import { signed } from '../../compiler/plan/digest.ts';
+import { withDigest } from '../../compiler/plan/digest.ts';
 import { readPlan } from '../../compiler/plan/read.ts';
 import { toolNames, toolPath } from '../../compiler/tools/tool.ts';
 import { writeBundle } from '../tools/write-bundle.ts';
@@ -28,7 +28,7 @@ const carried = tools.map((tool, index) => ({
 }));
 const inventory = readFileSync(join(bundle, 'inventory.json'), 'utf8');
 const contents = withTools(
-  planBundle(signed({ ...read.plan, tools }), inventory, loadTemplates()),
+  emitPlanBundle(withDigest({ ...read.plan, tools }), inventory, loadTemplates()),
   carried,
 );
 await writeBundle(out, contents);

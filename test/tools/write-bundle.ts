@@ -1,11 +1,11 @@
 // Files of a bundle -> a directory, as `plan compile --no-lint` writes it.
 
 import type { Contents } from '../../compiler/bundle/bundle.ts';
-import { deliver } from '../../compiler/bundle/deliver.ts';
+import { deliverBundle } from '../../compiler/bundle/deliver.ts';
 
 /** Writes a bundle. Throws if it cannot be written. */
 export async function writeBundle(directory: string, files: Contents): Promise<void> {
-  const { diagnostics, delivered } = await deliver(
+  const { diagnostics, delivered } = await deliverBundle(
     files,
     { directory, compareOnly: false, diff: false },
     { enabled: false, shellcheck: null, required: false, progress: () => {} },

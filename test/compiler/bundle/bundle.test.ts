@@ -1,15 +1,15 @@
 import { describe, expect, test } from 'vitest';
-import { bundle, planBundle, readManifest } from '../../../compiler/bundle/bundle.ts';
-import { planAll } from '../../../compiler/compile.ts';
+import { emitBundle, emitPlanBundle, readManifest } from '../../../compiler/bundle/bundle.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
-import { sha256 } from '../../../compiler/sha256.ts';
+import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { sha256 } from '../../../compiler/util/sha256.ts';
 import { inventoryOf, inventoryText, planOf, type World } from '../world.ts';
 
 const templates = loadTemplates();
 const declared: World = { servers: ['alive', 'returning', 'returning'] };
 
 test('a bundle: plan, inventory, runbook, scripts, sums last', () => {
-  const files = [...bundle([planOf(declared)], inventoryText(declared), templates)];
+  const files = [...emitBundle([planOf(declared)], inventoryText(declared), templates)];
   expect(files.map(({ path }) => path)).toEqual([
     ...['plan.json', 'inventory.json'],
     ...planOf(declared).scripts.map(({ path }) => path),
@@ -22,7 +22,7 @@ test('a bundle: plan, inventory, runbook, scripts, sums last', () => {
 });
 
 test('the sums are those of the files, sorted by path, in the form of coreutils', () => {
-  const files = [...bundle([planOf(declared)], inventoryText(declared), templates)];
+  const files = [...emitBundle([planOf(declared)], inventoryText(declared), templates)];
   const sums = files.at(-1)?.text ?? '';
   const read = readManifest(sums) ?? [];
   const texts = new Map(files.map(({ path, text }) => [path, text]));
@@ -34,8 +34,8 @@ test('the sums are those of the files, sorted by path, in the form of coreutils'
 test('before an incident: a folder for each candidate, which is a complete bundle', () => {
   const inventory = inventoryOf({ servers: ['-', '-'] });
   const text = inventoryText({ servers: ['-', '-'] });
-  const plans = planAll(inventory);
-  const files = [...bundle(plans, text, templates)];
+  const plans = buildPlans(inventory);
+  const files = [...emitBundle(plans, text, templates)];
   expect(files.map(({ path }) => path).filter((path) => !path.includes('/'))).toEqual([
     'README.md',
     'inventory.json',
@@ -49,14 +49,16 @@ test('before an incident: a folder for each candidate, which is a complete bundl
     const inside = files
       .filter(({ path }) => path.startsWith(folder))
       .map((file) => ({ ...file, path: file.path.slice(folder.length) }));
-    expect(inside).toEqual([...planBundle(plan, text, templates)]);
+    expect(inside).toEqual([...emitPlanBundle(plan, text, templates)]);
   }
 });
 
 test('line ends of the inventory do not reach the bundle', () => {
   const text = inventoryText(declared);
   const copy = (given: string) =>
-    [...bundle([planOf(declared)], given, templates)].find(({ path }) => path === 'inventory.json');
+    [...emitBundle([planOf(declared)], given, templates)].find(
+      ({ path }) => path === 'inventory.json',
+    );
   expect(copy(text.replaceAll('\n', '\r\n'))).toEqual(copy(`${text}\n`));
 });
 

@@ -15,17 +15,17 @@ import {
 import { hostname, tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { bundle, type Files } from '../../../compiler/bundle/bundle.ts';
-import { compare } from '../../../compiler/bundle/compare.ts';
-import { deliver } from '../../../compiler/bundle/deliver.ts';
-import { isBundle } from '../../../compiler/bundle/mark.ts';
-import { openWork } from '../../../compiler/bundle/work.ts';
-import { publish, stage, unfitPlace } from '../../../compiler/bundle/write.ts';
+import { emitBundle, type Files } from '../../../compiler/bundle/bundle.ts';
+import { compareBundle } from '../../../compiler/bundle/compare.ts';
+import { deliverBundle } from '../../../compiler/bundle/deliver.ts';
+import { isBundle } from '../../../compiler/bundle/detect.ts';
+import { openStagingArea } from '../../../compiler/bundle/staging.ts';
+import { checkDestination, publishBundle, stageFiles } from '../../../compiler/bundle/write.ts';
 import type { Checks } from '../../../compiler/check/check.ts';
-import { planAll } from '../../../compiler/compile.ts';
-import type { EmittedFile } from '../../../compiler/emit/script.ts';
+import type { EmittedFile } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
-import { sha256 } from '../../../compiler/sha256.ts';
+import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { sha256 } from '../../../compiler/util/sha256.ts';
 import { inventoryOf, inventoryText, type World } from '../world.ts';
 
 let place = '';
@@ -37,7 +37,7 @@ afterEach(() => rmSync(place, { recursive: true }));
 const templates = loadTemplates();
 
 function files(world: World): readonly EmittedFile[] {
-  return [...bundle(planAll(inventoryOf(world)), inventoryText(world), templates)];
+  return [...emitBundle(buildPlans(inventoryOf(world)), inventoryText(world), templates)];
 }
 
 const one = files({ servers: ['alive', 'returning', 'returning'] });
@@ -48,7 +48,7 @@ const other = files({ servers: ['-', '-'], cluster: 'other' });
 const noChecks: Checks = { enabled: false, shellcheck: null, required: false, progress: () => {} };
 
 function delivered(target: string, some: Files = one) {
-  return deliver(some, { directory: target, compareOnly: false }, noChecks);
+  return deliverBundle(some, { directory: target, compareOnly: false }, noChecks);
 }
 
 /** Writes the files, and returns what became of the directory. */
@@ -110,7 +110,7 @@ test('whatever bundle is replaced: it is kept with all that is in it, and report
     const keptAs = `out.replaced-${number + 1}`;
     expect(await replaced(some)).toMatchObject({ keptAs, ...(number === 0 ? { manifest } : {}) });
     expect(readFileSync(join(place, keptAs, 'note.txt'), 'utf8')).toBe(`${number}`);
-    expect(compare(target, some)).toEqual([]);
+    expect(compareBundle(target, some)).toEqual([]);
   }
 });
 
@@ -276,16 +276,16 @@ describe('interrupted, or not alone', () => {
 
   test('the new bundle cannot take its place: the old one comes back', async () => {
     await write(target());
-    expect(() => publish(join(place, 'nowhere'), target())).toThrow('ENOENT');
+    expect(() => publishBundle(join(place, 'nowhere'), target())).toThrow('ENOENT');
     expect(readdirSync(place)).toEqual(['out']);
     expect(listing(target())).toEqual(paths(one));
   });
 
   test('two runs at once: both bundles are complete, the last one is in place', async () => {
-    const works = [openWork(target()), openWork(target())] as const;
-    await Promise.all([stage(works[0].fresh, one), stage(works[1].fresh, two)]);
+    const works = [openStagingArea(target()), openStagingArea(target())] as const;
+    await Promise.all([stageFiles(works[0].fresh, one), stageFiles(works[1].fresh, two)]);
     for (const { fresh, close } of works) {
-      publish(fresh, target());
+      publishBundle(fresh, target());
       close();
     }
     expect(readdirSync(place)).toEqual(['out', 'out.replaced-1']);
@@ -304,7 +304,7 @@ describe('interrupted, or not alone', () => {
 describe('compared', () => {
   const target = () => join(place, 'out');
   const found = (some: readonly EmittedFile[] = one) =>
-    compare(target(), some).map(({ code, what }) => `${code} ${what}`);
+    compareBundle(target(), some).map(({ code, what }) => `${code} ${what}`);
 
   test('the same', async () => {
     await write(target());
@@ -359,16 +359,16 @@ describe('compared', () => {
     const world: World = { servers: ['-', '-'] };
     await write(target(), early);
     const text = JSON.stringify(JSON.parse(inventoryText(world)), null, 4);
-    expect(found([...bundle(planAll(inventoryOf(world)), text, templates)])).toEqual([
+    expect(found([...emitBundle(buildPlans(inventoryOf(world)), text, templates)])).toEqual([
       'BUN018 only the layout of the inventory differs',
     ]);
     const noted = JSON.stringify({ ...JSON.parse(text), notes: 'more' });
-    expect(found([...bundle(planAll(inventoryOf(world)), noted, templates)])).toContain(
+    expect(found([...emitBundle(buildPlans(inventoryOf(world)), noted, templates)])).toContain(
       'BUN011 inventory.json differs',
     );
   });
 });
 
 test('a place that fits has nothing to say', () => {
-  expect(unfitPlace(join(place, 'out'))).toBeNull();
+  expect(checkDestination(join(place, 'out'))).toBeNull();
 });

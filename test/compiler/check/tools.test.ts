@@ -4,7 +4,7 @@ import { join, relative } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { checkSyntax } from '../../../compiler/check/bash.ts';
 import { checkScripts } from '../../../compiler/check/check.ts';
-import { lint } from '../../../compiler/check/shellcheck.ts';
+import { lintScripts } from '../../../compiler/check/shellcheck.ts';
 import { unusable } from '../../../compiler/check/tool.ts';
 
 const good = '#!/usr/bin/env bash\nprintf \'%s\\n\' "$1"\n';
@@ -67,7 +67,7 @@ test('without ShellCheck one line says so, and the wait for a download is short 
 });
 
 test('ShellCheck finds what it finds, with its place', async () => {
-  const { linter, findings } = await lint(folder, ['good.sh', 'sloppy.sh'], { given: null });
+  const { linter, findings } = await lintScripts(folder, ['good.sh', 'sloppy.sh'], { given: null });
   expect(linter.found).toBe(true);
   expect(findings).toMatchObject([
     { code: 'CHK002', file: 'sloppy.sh', line: 2, column: 15, endLine: 2, endColumn: 17 },
@@ -81,7 +81,7 @@ test('of our scripts what the inventory determines is read, and the functions on
   const rest = `# ---- what the page calls\n\n${sloppy('shared')}\n# ---- frame\n`;
   writeFileSync(join(folder, 'ours.sh'), `${page}\n${rest}`);
   const linesOf = async (complete: boolean) => {
-    const { findings } = await lint(folder, ['ours.sh'], { given: null, complete });
+    const { findings } = await lintScripts(folder, ['ours.sh'], { given: null, complete });
     return findings.flatMap(({ what, line }) => (what.includes('SC2086') ? line : []));
   };
   expect(await linesOf(false)).toEqual([5]);
@@ -108,7 +108,7 @@ describe('a ShellCheck that is named', () => {
     const given = fake('my shellcheck', '7.7', found);
     const said: string[] = [];
     const progress = (doing: string) => said.push(doing);
-    const { linter, findings } = await lint(folder, ['good.sh'], { given, progress });
+    const { linter, findings } = await lintScripts(folder, ['good.sh'], { given, progress });
     expect(linter).toEqual({ found: true, from: given, version: '7.7' });
     expect(findings.map(({ what }) => what)).toEqual(['SC9999 (info): from the fake']);
     expect(said.at(-1)).toBe('Linting with ShellCheck 7.7: 1 of 1 parts');
@@ -118,10 +118,12 @@ describe('a ShellCheck that is named', () => {
     fake('shellcheck-7.8', '7.8', found);
     const here = relative(process.cwd(), join(folder, 'shellcheck-7.8'));
     expect(here).toMatch(/^\.\./u);
-    expect((await lint(folder, ['good.sh'], { given: here })).linter.found).toBe(true);
+    expect((await lintScripts(folder, ['good.sh'], { given: here })).linter.found).toBe(true);
     const { PATH } = process.env;
     vi.stubEnv('PATH', `${folder}:${PATH}`);
-    expect((await lint(folder, ['good.sh'], { given: 'shellcheck-7.8' })).linter.found).toBe(true);
+    expect((await lintScripts(folder, ['good.sh'], { given: 'shellcheck-7.8' })).linter.found).toBe(
+      true,
+    );
     vi.unstubAllEnvs();
   });
 
@@ -132,7 +134,7 @@ describe('a ShellCheck that is named', () => {
     ['is not executable', () => join(folder, 'good.sh'), /it is not executable/u],
   ])('%s: this is known before anything is written', async (_, given, want) => {
     expect(await unusable(given())).toMatch(want);
-    const { linter } = await lint(folder, ['good.sh'], { given: given() });
+    const { linter } = await lintScripts(folder, ['good.sh'], { given: given() });
     expect(linter).toMatchObject({ found: false, because: expect.stringMatching(want) });
   });
 
@@ -153,7 +155,7 @@ describe('a ShellCheck that is named', () => {
     ['prints without end', '1', 'cat /dev/zero', /more than 64 MiB/u],
   ])('%s: reported, with no finding', async (name, version, body, want) => {
     const given = fake(name, version, body);
-    const { linter, findings } = await lint(folder, ['good.sh'], { given });
+    const { linter, findings } = await lintScripts(folder, ['good.sh'], { given });
     expect(linter).toMatchObject({ found: false, because: expect.stringMatching(want) });
     expect(findings).toEqual([]);
   });
@@ -162,7 +164,7 @@ describe('a ShellCheck that is named', () => {
     const pid = join(folder, 'pid');
     const given = fake('hangs', '1', `sleep 600 & echo $! >'${pid}'; wait`);
     const began = performance.now();
-    const { linter } = await lint(folder, ['good.sh'], { given, limit: 3000 });
+    const { linter } = await lintScripts(folder, ['good.sh'], { given, limit: 3000 });
     expect(linter).toEqual({
       found: false,
       because: `${given}: it gave no result in 3 s and was ended`,

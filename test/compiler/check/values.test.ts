@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
-import { bundle } from '../../../compiler/bundle/bundle.ts';
-import { deliver } from '../../../compiler/bundle/deliver.ts';
-import { planAll } from '../../../compiler/compile.ts';
-import { isRecoveryScript, partsOf } from '../../../compiler/emit/parts.ts';
+import { emitBundle } from '../../../compiler/bundle/bundle.ts';
+import { deliverBundle } from '../../../compiler/bundle/deliver.ts';
+import { isRecoveryScript, splitScript } from '../../../compiler/emit/parts.ts';
 import { loadTemplates, quotedValue, sh } from '../../../compiler/emit/templates.ts';
-import { parse } from '../../../compiler/inventory/parse.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { buildPlans } from '../../../compiler/pipeline/compile.ts';
 
 const place = mkdtempSync(join(tmpdir(), 'plan values '));
 afterAll(() => rmSync(place, { recursive: true }));
@@ -61,10 +61,10 @@ function inventory(value: (n: number) => string): string {
 
 function filesOf(value: (n: number) => string) {
   const text = inventory(value);
-  const parsed = parse(text, 'odd.json');
+  const parsed = parseInventory(text, 'odd.json');
   if (!parsed.ok)
     throw new Error(parsed.diagnostics.map(({ what, why }) => `${what} ${why}`).join('\n'));
-  return [...bundle(planAll(parsed.inventory), text, loadTemplates())];
+  return [...emitBundle(buildPlans(parsed.inventory), text, loadTemplates())];
 }
 
 test.each(odd)('quoted, and found as one value: %j', (value) => {
@@ -79,7 +79,7 @@ release.each(['0.8.0', '0.11.0'])(
       new URL(`../../../.cache/shellcheck/${version}/shellcheck`, import.meta.url),
     );
     const files = filesOf((n) => (odd[n % odd.length] ?? '').replaceAll('N', String(n)));
-    const { diagnostics, delivered } = await deliver(
+    const { diagnostics, delivered } = await deliverBundle(
       files,
       { directory: join(place, version), compareOnly: false },
       { enabled: true, shellcheck, required: true, progress: () => {} },
@@ -92,7 +92,7 @@ release.each(['0.8.0', '0.11.0'])(
 test('scripts are taken apart as with plain values', () => {
   const shapes = (value: (n: number) => string) =>
     filesOf(value).flatMap(({ text }) => {
-      const { functions, frame } = partsOf(text);
+      const { functions, frame } = splitScript(text);
       return isRecoveryScript(text) ? [[...functions.map(({ name }) => name), frame.length]] : [];
     });
   expect(shapes((n) => `o\u2019brien\\' ${n}\\`)).toEqual(shapes((n) => `plain ${n}`));

@@ -5,7 +5,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import type { Log } from 'sarif';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { codes } from '../../../compiler/codes.ts';
+import { codes } from '../../../compiler/diagnostics/codes.ts';
 import { type Built, built } from '../built.ts';
 import { inventoryText } from '../world.ts';
 

@@ -6,15 +6,15 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { lint } from '../../../compiler/check/shellcheck.ts';
+import { lintScripts } from '../../../compiler/check/shellcheck.ts';
+import { buildCommandModel } from '../../../compiler/cli/command-model.ts';
 import { bash, fish, zsh } from '../../../compiler/cli/completion-scripts.ts';
 import { manual } from '../../../compiler/cli/manual.ts';
 import { program } from '../../../compiler/cli/program.ts';
-import { surfaceOf } from '../../../compiler/cli/surface.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
-const surface = surfaceOf(program());
+const surface = buildCommandModel(program());
 const names = surface.commands.map(({ name }) => name);
 let place = '';
 
@@ -59,7 +59,7 @@ test.each(['bash', 'zsh', 'fish'])('%s reads its script', (shell) => {
 });
 
 test('ShellCheck finds nothing in the script for bash', async () => {
-  const { linter, findings } = await lint(place, ['bash'], { given: null });
+  const { linter, findings } = await lintScripts(place, ['bash'], { given: null });
   expect(linter.found).toBe(true);
   expect(findings).toEqual([]);
 });

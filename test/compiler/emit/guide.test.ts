@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { guideRows } from '../../../compiler/emit/guide.ts';
+import { buildGuideRows } from '../../../compiler/emit/runbook/guide.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { planOf, type World } from '../world.ts';
 
@@ -28,7 +28,7 @@ test.each<readonly [string, World]>([
   ],
   ['undeclared', { servers: ['-', '-', '-'], clients: ['-'] }],
 ])('every section of the guide has its scripts or a reason: %s', (_, world) => {
-  const rows = guideRows(planOf(world), templates);
+  const rows = buildGuideRows(planOf(world), templates);
   const guide = rows.map((row) => row.guide);
   expect(guide).toHaveLength(32);
   expect(guide).toEqual([...guide].sort());

@@ -1,11 +1,14 @@
 // Templates in Markdown become templates in HTML; holes and blocks of Handlebars stay as they are.
 
 import { expect, test } from 'vitest';
-import { htmlTemplateOf } from '../../../compiler/emit/markdown.ts';
+import { convertTemplateToHtml } from '../../../compiler/emit/runbook/markdown.ts';
 
 /** The HTML of a section without its heading. */
 function htmlOf(markdown: string): string {
-  return htmlTemplateOf(`intro\n\n## T\n\n${markdown}\n`).rest.replace('<h2 id="t">T</h2>\n', '');
+  return convertTemplateToHtml(`intro\n\n## T\n\n${markdown}\n`).rest.replace(
+    '<h2 id="t">T</h2>\n',
+    '',
+  );
 }
 
 test.each<readonly [string, string, string]>([
@@ -70,7 +73,7 @@ test.each<readonly [string, string, string]>([
 });
 
 test('sections have a name each', () => {
-  const { intro, sections } = htmlTemplateOf('# D\n\n## One: two, three?\n\na\n\n## If 2\n');
+  const { intro, sections } = convertTemplateToHtml('# D\n\n## One: two, three?\n\na\n\n## If 2\n');
   expect(intro).toBe('<h1>D</h1>\n');
   expect(sections).toEqual([
     { id: 'one-two-three-', title: 'One: two, three?' },

@@ -16,11 +16,11 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { scriptEmitter } from '../../../compiler/emit/script.ts';
+import { assessQuorum, listRecoveryCandidates } from '../../../compiler/cluster/quorum.ts';
+import { createScriptEmitter } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
-import { parse } from '../../../compiler/inventory/parse.ts';
-import { build } from '../../../compiler/plan/build.ts';
-import { assess, recoveryCandidates } from '../../../compiler/quorum.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 
 const file = 'generated/three-servers-two-lost/inventory.json';
 const script = emitted();
@@ -149,13 +149,13 @@ function put(key: string, value: unknown): void {
 }
 
 function emitted(): string {
-  const parsed = parse(readFileSync(file, 'utf8'), file);
-  const choice = parsed.ok && recoveryCandidates(parsed.inventory)[0];
+  const parsed = parseInventory(readFileSync(file, 'utf8'), file);
+  const choice = parsed.ok && listRecoveryCandidates(parsed.inventory)[0];
   if (!parsed.ok || !choice) throw new Error(`${file} is not valid`);
-  const plan = build(parsed.inventory, assess(parsed.inventory), choice);
+  const plan = buildPlan(parsed.inventory, assessQuorum(parsed.inventory), choice);
   const removal = plan.scripts.find(({ role }) => role === 'remove');
   if (removal === undefined) throw new Error('no host is removed');
-  return scriptEmitter(plan, loadTemplates())(removal).text;
+  return createScriptEmitter(plan, loadTemplates())(removal).text;
 }
 
 /** The API of host-1, and what was asked of it. Its hosts and its database can be changed by a test. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { withoutValues } from '../../../compiler/emit/parts.ts';
+import { stripValues } from '../../../compiler/emit/parts.ts';
 import { filesOf, lost } from '../review/delivered.ts';
 
 const files = filesOf(lost);
@@ -20,5 +20,5 @@ test.each([
   ["run a 'b'", "run c 'b'", false],
   ["run a 'b'", 'run a', false],
 ])('%s and %s are of one kind: %s', (a, b, want) => {
-  expect(withoutValues(a) === withoutValues(b)).toBe(want);
+  expect(stripValues(a) === stripValues(b)).toBe(want);
 });

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { planAll } from '../../../compiler/compile.ts';
 import { renderHtml } from '../../../compiler/emit/render.ts';
-import { runbookView } from '../../../compiler/emit/runbook.ts';
-import { emitRunbookHtml } from '../../../compiler/emit/runbook-html.ts';
+import { emitRunbookHtml } from '../../../compiler/emit/runbook/html.ts';
+import { buildRunbookView } from '../../../compiler/emit/runbook/runbook.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
-import { parse } from '../../../compiler/inventory/parse.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { buildPlans } from '../../../compiler/pipeline/compile.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
 import { fc } from '../../tools/property.ts';
 import { inventoryText, pagesOf, planOf, type World } from '../world.ts';
@@ -16,7 +16,7 @@ const mixed: World = {
 };
 
 function pageOf(plan: Plan): string {
-  return emitRunbookHtml(runbookView(plan, pagesOf(plan)), templates);
+  return emitRunbookHtml(buildRunbookView(plan, pagesOf(plan)), templates);
 }
 
 /** Tags with their attributes, without what enters by values of attributes that may hold some. */
@@ -116,9 +116,9 @@ describe('hostile values', () => {
       },
       swarm: { stackFile: `/f/${path}` },
     };
-    const parsed = parse(JSON.stringify(inventory), 'hostile.json');
+    const parsed = parseInventory(JSON.stringify(inventory), 'hostile.json');
     if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
-    const [plan] = planAll(parsed.inventory);
+    const [plan] = buildPlans(parsed.inventory);
     if (plan === undefined) throw new Error('no plan');
     return plan;
   }

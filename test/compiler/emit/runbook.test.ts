@@ -1,7 +1,11 @@
 import { expect, test } from 'vitest';
-import { planAll } from '../../../compiler/compile.ts';
-import { emitChoice, emitRunbook, runbookView } from '../../../compiler/emit/runbook.ts';
+import {
+  buildRunbookView,
+  emitChoice,
+  emitRunbook,
+} from '../../../compiler/emit/runbook/runbook.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
+import { buildPlans } from '../../../compiler/pipeline/compile.ts';
 import { inventoryOf, pagesOf, planOf, type World } from '../world.ts';
 
 const templates = loadTemplates();
@@ -12,7 +16,7 @@ const mixed: World = {
 
 function runbook(world: World): string {
   const plan = planOf(world);
-  return emitRunbook(runbookView(plan, pagesOf(plan)), templates);
+  return emitRunbook(buildRunbookView(plan, pagesOf(plan)), templates);
 }
 
 test('three servers need no more than 120 lines', () => {
@@ -82,7 +86,7 @@ test('prerequisites come with versions and with the files that the inventory nam
 });
 
 test('before an incident the page names each folder', () => {
-  const plans = planAll(inventoryOf({ servers: ['-', '-', '-', '-'] }));
+  const plans = buildPlans(inventoryOf({ servers: ['-', '-', '-', '-'] }));
   const text = emitChoice(plans, templates);
   expect(text).toContain('| s-3 | 10.0.1.3 | `s-3/RUNBOOK.md` | `s-3/01-prepare-on-s-3.sh` |');
   expect(text).toContain('fewer than 3 of the 4 server hosts');

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { readFunctions } from '../../../compiler/emit/functions.ts';
+import { readFunctions } from '../../../compiler/emit/scripts/functions.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
-import { signed } from '../../../compiler/plan/digest.ts';
+import { withDigest } from '../../../compiler/plan/digest.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
 import { planOf, scriptTexts, type World } from '../world.ts';
 
@@ -72,7 +72,7 @@ test('only scripts of a bundle with tools check them, before anything else', () 
   const plan = planOf(three);
   const tool = { architecture: 'arm64', version: '3.6.8', sha256: 'a'.repeat(64) } as const;
   const tools = (['etcd', 'etcdctl'] as const).map((name) => ({ ...tool, name }));
-  for (const text of scriptTexts(signed({ ...plan, tools })).values()) {
+  for (const text of scriptTexts(withDigest({ ...plan, tools })).values()) {
     expect(text).toContain(`  '${tool.sha256}  arm64/etcdctl'\n`);
     expect(text).toContain('\n  take_tools\n  prove\n');
   }

@@ -8,8 +8,8 @@ import { createServer as createSecureServer } from 'node:https';
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
-import { factsOfApi } from '../../../compiler/init/api.ts';
-import { parse } from '../../../compiler/inventory/parse.ts';
+import { readApiFacts } from '../../../compiler/init/api.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { inventorySchema } from '../../../compiler/inventory/schema.ts';
 import { type Built, built } from '../built.ts';
 
@@ -184,7 +184,7 @@ describe('from an API', () => {
         ...(index === 2 ? { notes: 'It was unreachable when this was written.' } : {}),
       })),
     };
-    const [own, hand] = [parse(text, 'i'), parse(JSON.stringify(byHand), 'i')];
+    const [own, hand] = [parseInventory(text, 'i'), parseInventory(JSON.stringify(byHand), 'i')];
     if (!own.ok || !hand.ok) throw new Error(JSON.stringify([own, hand]));
     expect(own.diagnostics).toEqual([]);
     expect(own.inventory).toEqual(hand.inventory);
@@ -233,7 +233,7 @@ describe('from an API', () => {
     );
     const port = await listening(createServer(api([], { '/v1/hosts': [200, { hosts }] })));
     const url = new URL(`http://127.0.0.1:${port}`);
-    const facts = await factsOfApi({ url, certificates: {}, limit: 60_000 });
+    const facts = await readApiFacts({ url, certificates: {}, limit: 60_000 });
     if (!('hosts' in facts)) throw new Error(facts.what);
     const want = direct ? port : undefined;
     expect(facts.hosts.map(({ apiPort }) => apiPort)).toEqual([want, undefined, undefined]);
@@ -319,7 +319,7 @@ describe('from an API', () => {
     const port = await listening(server as Server);
     const url = new URL(`http://127.0.0.1:${port}`);
     const began = performance.now();
-    const problem = await factsOfApi({ url, certificates: {}, limit: 500 });
+    const problem = await readApiFacts({ url, certificates: {}, limit: 500 });
     expect(performance.now() - began).toBeLessThan(20_000);
     expect(problem).toMatchObject({
       what: `${url.href}v1/hosts gave no answer in 0.5 s, although it accepted the connection`,
@@ -338,7 +338,7 @@ describe('from an API', () => {
       }),
     );
     const url = new URL(`http://127.0.0.1:${port}`);
-    const problem = await factsOfApi({ url, certificates: {}, limit: 60_000 });
+    const problem = await readApiFacts({ url, certificates: {}, limit: 60_000 });
     expect(problem).toMatchObject({ what: expect.stringContaining('more than 16 MiB') });
   });
 
@@ -372,7 +372,7 @@ describe('from files', () => {
     const { result } = JSON.parse(ran.stdout);
     expect(result).toMatchObject({ file: 'both.json', hosts: 3 });
     expect(result.questions).toHaveLength(4);
-    const parsed = parse(answered(read('both.json')), 'both.json');
+    const parsed = parseInventory(answered(read('both.json')), 'both.json');
     expect(parsed.diagnostics).toEqual([]);
   });
 
@@ -418,7 +418,7 @@ test('the example: with comments, without a question, and it compiles', () => {
   expect(ran.stdout).toMatch(/^example.json: written, 3 hosts, 0 open questions\n/u);
   expect(ran.stdout).toMatch(/\nEdit it, then: plan compile example.json\n$/u);
   expect(read('example.json')).toContain('  // ');
-  const { ok, diagnostics } = parse(read('example.json'), 'example.json');
+  const { ok, diagnostics } = parseInventory(read('example.json'), 'example.json');
   expect([ok, diagnostics]).toEqual([true, []]);
   expect(plan(['init', '--example', '--out', 'example.json']).stderr).toContain('INIT004');
 });

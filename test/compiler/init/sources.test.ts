@@ -3,10 +3,10 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import type { Facts } from '../../../compiler/init/facts.ts';
-import { factsOfHosts } from '../../../compiler/init/hosts.ts';
-import { inventoryFrom } from '../../../compiler/init/merge.ts';
-import { factsOfStack } from '../../../compiler/init/stack.ts';
-import { parse } from '../../../compiler/inventory/parse.ts';
+import { readHostFacts } from '../../../compiler/init/hosts.ts';
+import { buildInventory } from '../../../compiler/init/merge.ts';
+import { readStackFacts } from '../../../compiler/init/stack.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
 
 interface Exchange {
   readonly path: string;
@@ -22,13 +22,13 @@ function recorded(version: string): unknown {
 }
 
 function hosts(value: unknown, source = 'hosts.json'): Facts {
-  const facts = factsOfHosts(value, source);
+  const facts = readHostFacts(value, source);
   if (typeof facts === 'string') throw new Error(facts);
   return facts;
 }
 
 function stack(text: string, source = 'stack.yaml'): Facts {
-  const facts = factsOfStack(text, source);
+  const facts = readStackFacts(text, source);
   if ('authority' in facts) return facts;
   throw new Error(JSON.stringify(facts));
 }
@@ -37,8 +37,8 @@ const given = { cluster: 'acme', writtenBy: 'plan init 0' };
 
 /** The inventory of these facts, and its open questions as `field: how to answer`. */
 function merged(...sources: readonly Facts[]) {
-  const value = inventoryFrom(sources, given);
-  const { diagnostics } = parse(JSON.stringify(value), 'i.json');
+  const value = buildInventory(sources, given);
+  const { diagnostics } = parseInventory(JSON.stringify(value), 'i.json');
   const questions = diagnostics
     .filter(({ code }) => code === 'INV061')
     .map(({ what, remedy }) => `${what.replace(/ is not .*/u, '')}: ${remedy}`);
@@ -119,7 +119,7 @@ describe('GET /v1/hosts', () => {
     ['null', null, /not the list of hosts/u],
     ['systemd', { hosts: [{ id: 'h', orchestrator: 'systemd' }] }, /h runs under systemd/u],
   ])('refused: %s', (_, value, want) => {
-    expect(factsOfHosts(value, 'f')).toMatch(want);
+    expect(readHostFacts(value, 'f')).toMatch(want);
   });
 });
 
@@ -252,7 +252,7 @@ describe('a stack file', () => {
     ['global', 'deploy: {mode: global}'],
     ['replicated', 'deploy: {replicas: 3}'],
   ])('one %s service for all hosts', (mode, deploy) => {
-    const problems = factsOfStack(
+    const problems = readStackFacts(
       `services:\n  cp:\n    image: control-plane\n    ${deploy}\n`,
       'f',
     );
@@ -331,7 +331,7 @@ services:
       null,
     ],
   ])('refused: %s', (_, text, want, line) => {
-    const problems = factsOfStack(text, 'f');
+    const problems = readStackFacts(text, 'f');
     if ('authority' in problems) throw new Error('it was accepted');
     expect(problems[0]?.what).toMatch(want);
     expect(problems[0]?.position?.line ?? null).toBe(line);
@@ -374,7 +374,7 @@ describe('several sources', () => {
   test('the id of the cluster is its name if a person chose it', () => {
     const [api] = both();
     const name = (clusterId: string) =>
-      inventoryFrom([{ ...api, clusterId }], { ...given, cluster: null }).cluster;
+      buildInventory([{ ...api, clusterId }], { ...given, cluster: null }).cluster;
     expect(name('production-eu')).toBe('production-eu');
     expect(name('ab33b3e4-ccbc-40ff-8996-261d7b4ae19a')).toMatch(/^\?\? choose a name/u);
     expect(name('Production EU')).toMatch(/^\?\? choose a name/u);

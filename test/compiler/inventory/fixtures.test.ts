@@ -2,10 +2,10 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { codes } from '../../../compiler/codes.ts';
-import { hasErrors } from '../../../compiler/diagnostic.ts';
-import { formatDiagnostics } from '../../../compiler/diagnostic-text.ts';
-import { parse } from '../../../compiler/inventory/parse.ts';
+import { codes } from '../../../compiler/diagnostics/codes.ts';
+import { hasErrors } from '../../../compiler/diagnostics/diagnostic.ts';
+import { formatDiagnostics } from '../../../compiler/diagnostics/format.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
 
 const directory = new URL('../../fixtures/invalid/', import.meta.url);
 const inventoryCodes = Object.keys(codes).filter((code) => code.startsWith('INV'));
@@ -23,7 +23,7 @@ test('codes and fixtures are the same set', () => {
 
 describe.each(inventoryCodes)('%s', (code) => {
   const text = readFileSync(new URL(`${code}.json`, directory), 'utf8');
-  const { ok, diagnostics } = parse(text, `${code}.json`, lost[code]);
+  const { ok, diagnostics } = parseInventory(text, `${code}.json`, lost[code]);
 
   test('is found, and decides the answer by its severity', () => {
     expect(diagnostics.map((each) => each.code)).toContain(code);

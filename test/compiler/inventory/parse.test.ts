@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { hasErrors } from '../../../compiler/diagnostic.ts';
-import { formatDiagnostics } from '../../../compiler/diagnostic-text.ts';
-import { type Parsed, parse } from '../../../compiler/inventory/parse.ts';
+import { hasErrors } from '../../../compiler/diagnostics/diagnostic.ts';
+import { formatDiagnostics } from '../../../compiler/diagnostics/format.ts';
+import { type ParseResult, parseInventory } from '../../../compiler/inventory/parse.ts';
 import type { Inventory } from '../../../compiler/inventory/schema.ts';
 import { fc } from '../../tools/property.ts';
 
@@ -12,27 +12,27 @@ function read(name: string): string {
   return readFileSync(new URL(name, valid), 'utf8');
 }
 
-function accepted(parsed: Parsed): Inventory {
+function accepted(parsed: ParseResult): Inventory {
   if (!parsed.ok) throw new Error(formatDiagnostics(parsed.diagnostics, { colour: false }));
   return parsed.inventory;
 }
 
 /** Findings as `line:column CODE`. */
 function found(text: string, lost: readonly string[] = []): readonly string[] {
-  return parse(text, 'inventory.json', lost).diagnostics.map(
+  return parseInventory(text, 'inventory.json', lost).diagnostics.map(
     ({ line, column, code }) => `${line}:${column} ${code}`,
   );
 }
 
 describe('what is right', () => {
   test.each(readdirSync(valid))('%s is accepted without a word', (name) => {
-    const parsed = parse(read(name), name);
+    const parsed = parseInventory(read(name), name);
     expect(accepted(parsed).cluster).not.toBe('');
     expect(parsed.diagnostics.filter(({ severity }) => severity !== 'note')).toEqual([]);
   });
 
   test('defaults are filled in', () => {
-    expect(accepted(parse(read('minimal.json'), 'minimal.json'))).toEqual({
+    expect(accepted(parseInventory(read('minimal.json'), 'minimal.json'))).toEqual({
       cluster: 'lab',
       notes: null,
       swarm: {
@@ -69,7 +69,7 @@ describe('what is right', () => {
   });
 
   test('what is given is taken, hosts in order, undeclared ones alive', () => {
-    const inventory = accepted(parse(read('everything.json'), 'everything.json'));
+    const inventory = accepted(parseInventory(read('everything.json'), 'everything.json'));
     expect(inventory.hosts.map(({ id, state }) => [id, state])).toEqual([
       ['host-1', 'returning'],
       ['host-2', 'alive'],
@@ -101,7 +101,7 @@ describe('what is right', () => {
 
   test('--lost declares, and leaves what is known better', () => {
     const states = (text: string, lost: readonly string[]) =>
-      accepted(parse(text, 'x', lost)).hosts.map(({ state }) => state);
+      accepted(parseInventory(text, 'x', lost)).hosts.map(({ state }) => state);
     expect(states(read('minimal.json'), ['host-3', 'host-2'])).toEqual(['alive', 'lost', 'lost']);
     expect(states(read('four-servers-two-lost.json'), ['host-2', 'host-3'])).toEqual([
       'alive',
@@ -112,7 +112,7 @@ describe('what is right', () => {
   });
 
   test('places can be asked for afterwards', () => {
-    const parsed = parse(read('minimal.json'), 'minimal.json');
+    const parsed = parseInventory(read('minimal.json'), 'minimal.json');
     if (!parsed.ok) throw new Error('refused');
     const span = (line: number, column: number, endColumn: number) => ({
       ...{ line, column, end: { line, column: endColumn } },
@@ -206,7 +206,7 @@ describe('keys that JavaScript knows', () => {
 
 test.each(['"server"', '"mode"'])('what is long is cut short: %s', (word) => {
   const text = read('minimal.json').replace(word, `"${'x'.repeat(200)}"`);
-  const { diagnostics } = parse(text, 'x');
+  const { diagnostics } = parseInventory(text, 'x');
   expect(diagnostics.length).toBeGreaterThan(0);
   for (const { what } of diagnostics) expect(what.length).toBeLessThan(100);
 });
@@ -225,7 +225,7 @@ describe('properties', () => {
   test('any text gets an answer: an inventory, or at least one error', () => {
     fc.assert(
       fc.property(fc.oneof(json, broken), (text) => {
-        const parsed = parse(text, 'x');
+        const parsed = parseInventory(text, 'x');
         expect(parsed.ok).toBe(!hasErrors(parsed.diagnostics));
         for (const { line, column, what, why, remedy } of parsed.diagnostics) {
           expect([line, column]).not.toContain(0);
@@ -239,7 +239,7 @@ describe('properties', () => {
   test('what JSON.parse refuses is refused as not JSON, but for comments and commas', () => {
     fc.assert(
       fc.property(fc.oneof(json, broken), (text) => {
-        const codes = parse(text, 'x').diagnostics.map(({ code }) => code);
+        const codes = parseInventory(text, 'x').diagnostics.map(({ code }) => code);
         const refused = codes.some((code) => ['INV001', 'INV014'].includes(code));
         if (isJson(text) || !/[/,]/u.test(text)) expect(refused).toBe(!isJson(text));
       }),
@@ -252,7 +252,7 @@ describe('properties', () => {
     const paths = leaves(text, []);
     fc.assert(
       fc.property(fc.constantFrom(...paths), fc.jsonValue(), (path, value) => {
-        const parsed = parse(JSON.stringify(replace(text, path, value)), 'x');
+        const parsed = parseInventory(JSON.stringify(replace(text, path, value)), 'x');
         expect(parsed.ok).toBe(!hasErrors(parsed.diagnostics));
       }),
       { numRuns: 2000 },
@@ -261,11 +261,11 @@ describe('properties', () => {
 
   test('the order of the hosts in the text does not matter', () => {
     const text = JSON.parse(read('everything.json'));
-    const want = accepted(parse(JSON.stringify(text), 'x'));
+    const want = accepted(parseInventory(JSON.stringify(text), 'x'));
     const order = fc.shuffledSubarray(text.hosts, { minLength: text.hosts.length });
     fc.assert(
       fc.property(order, (hosts) => {
-        expect(accepted(parse(JSON.stringify({ ...text, hosts }), 'x'))).toEqual(want);
+        expect(accepted(parseInventory(JSON.stringify({ ...text, hosts }), 'x'))).toEqual(want);
       }),
     );
   });
@@ -311,7 +311,7 @@ describe('a thousand hosts', () => {
   test('are read quickly', () => {
     const text = JSON.stringify({ cluster: 'lab', hosts }, null, 2);
     within(1500, () => {
-      expect(accepted(parse(text, 'x')).hosts).toHaveLength(1000);
+      expect(accepted(parseInventory(text, 'x')).hosts).toHaveLength(1000);
     });
   });
 
@@ -319,7 +319,7 @@ describe('a thousand hosts', () => {
     const wrong = hosts.map((host) => ({ ...host, mode: 'klient', dataDir: '/x', id: 'host-1' }));
     const text = JSON.stringify({ cluster: 'lab', hosts: wrong }, null, 2);
     within(3000, () => {
-      expect(parse(text, 'x').diagnostics).toHaveLength(2999);
+      expect(parseInventory(text, 'x').diagnostics).toHaveLength(2999);
     });
   });
 
@@ -332,7 +332,7 @@ describe('a thousand hosts', () => {
     }));
     const text = JSON.stringify({ cluster: 'lab', hosts: together }, null, 2);
     within(3000, () => {
-      expect(new Set(parse(text, 'x').diagnostics.map(({ code }) => code))).toEqual(
+      expect(new Set(parseInventory(text, 'x').diagnostics.map(({ code }) => code))).toEqual(
         new Set(['INV023']),
       );
     });
@@ -352,7 +352,7 @@ describe('as people save it', () => {
       hosts,
       recovery: { host: 'host-1', because: notes },
     });
-    const { notes: read, recovery } = accepted(parse(text, 'x'));
+    const { notes: read, recovery } = accepted(parseInventory(text, 'x'));
     return [read, recovery.because];
   };
 
@@ -375,7 +375,7 @@ describe('as people save it', () => {
     const text = JSON.stringify({ cluster: 'lab', hosts, recovery: { tokenWindow: '30' } })
       .replace('"mode"', '"ports": {"api": "3100"}, // was 3000\n"mode"')
       .replace('}]', '},]');
-    const { recovery, hosts: read } = accepted(parse(text, 'x'));
+    const { recovery, hosts: read } = accepted(parseInventory(text, 'x'));
     expect([recovery.tokenWindow, read[0]?.ports.api]).toEqual([30, 3100]);
   });
 
@@ -385,7 +385,7 @@ describe('as people save it', () => {
     ['// later', 'the file has only comments'],
     ['[]', 'the inventory must be an object in braces, not a list'],
   ])('%j: the message names the cause, and a way to begin', (text, what) => {
-    const [first] = parse(text, 'x').diagnostics;
+    const [first] = parseInventory(text, 'x').diagnostics;
     expect(first?.what).toBe(what);
     expect(first?.remedy).toContain('plan init --example');
   });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { HostState } from '../../../compiler/hosts.ts';
-import { parse } from '../../../compiler/inventory/parse.ts';
-import { withLost } from '../../../compiler/inventory/rules.ts';
+import type { HostState } from '../../../compiler/cluster/hosts.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { markHostsLost } from '../../../compiler/inventory/rules.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -18,7 +18,7 @@ function servers(...states: readonly (HostState | null)[]): readonly Fields[] {
 /** The codes found in an inventory of these hosts, in order. */
 function codes(hosts: readonly Fields[], more: Fields = {}, lost: readonly string[] = []) {
   const text = JSON.stringify({ cluster: 'lab', hosts, ...more });
-  return parse(text, 'x', lost).diagnostics.map(({ code }) => code);
+  return parseInventory(text, 'x', lost).diagnostics.map(({ code }) => code);
 }
 
 const three = servers(null, null, null);
@@ -101,7 +101,7 @@ describe('addresses and ports', () => {
       cluster: 'lab',
       hosts: [host(1, { addresses }), host(2), host(3)],
     });
-    const parsed = parse(text, 'x');
+    const parsed = parseInventory(text, 'x');
     expect(parsed.ok && parsed.inventory.hosts[0]?.addresses).toEqual([
       ...['2001:db8::b', '10.0.0.7', 'host.example'],
     ]);
@@ -112,7 +112,7 @@ describe('addresses and ports', () => {
       cluster: 'lab',
       hosts: [host(1, { addresses: ['010.0.0.1'] }), host(2), host(3)],
     });
-    expect(parse(text, 'x').diagnostics[0]?.why).toMatch(/some programs read 8\.0\.0\.1/u);
+    expect(parseInventory(text, 'x').diagnostics[0]?.why).toMatch(/some programs read 8\.0\.0\.1/u);
   });
 
   test('service names are those of Swarm: upper and lower case are the same', () => {
@@ -238,7 +238,7 @@ describe('withLost', () => {
     ],
     ['unknown ids change nothing', [null, null], ['host-3'], [null, null]],
   ] as const)('%s', (_, states, lost, want) => {
-    expect(withLost(hosts(...states), lost).map(({ state }) => state)).toEqual(want);
+    expect(markHostsLost(hosts(...states), lost).map(({ state }) => state)).toEqual(want);
   });
 });
 
@@ -369,7 +369,7 @@ describe('paths', () => {
       cluster: 'lab',
       hosts: [host(1, { dataDirectory: directory }), host(2), host(3)],
     });
-    const [found, ...more] = parse(text, 'x').diagnostics;
+    const [found, ...more] = parseInventory(text, 'x').diagnostics;
     expect(more).toEqual([]);
     expect(found?.code).toBe('INV010');
     expect(found?.why).toContain(`It contains ${words}.`);
@@ -384,7 +384,7 @@ test.each([
   [9, ['INV055']],
 ])('%d servers: a note at most', (count, want) => {
   const text = JSON.stringify({ cluster: 'lab', hosts: servers(...Array(count).fill(null)) });
-  const { ok, diagnostics } = parse(text, 'x');
+  const { ok, diagnostics } = parseInventory(text, 'x');
   expect(ok).toBe(true);
   expect(diagnostics.map(({ code }) => code)).toEqual(want);
   for (const { severity } of diagnostics) expect(severity).toBe('note');
@@ -392,13 +392,13 @@ test.each([
 
 test.each([[['']], [['host-2', 'host-3', '']]])('--lost %j is a warning', (lost) => {
   const text = JSON.stringify({ cluster: 'lab', hosts: three });
-  const parsed = parse(text, 'x', lost);
+  const parsed = parseInventory(text, 'x', lost);
   expect(parsed.ok).toBe(true);
   expect(parsed.diagnostics.map(({ code }) => code)).toEqual(['INV043']);
 });
 
 test('three hosts near the misspelled one: no guess', () => {
   const text = JSON.stringify({ cluster: 'lab', hosts: three });
-  const { diagnostics } = parse(text, 'x', ['host-7']);
+  const { diagnostics } = parseInventory(text, 'x', ['host-7']);
   expect(diagnostics[0]?.remedy).toContain(': host-1, host-2, host-3.');
 });

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { compareHosts, compareIds, type HostMode } from '../../../compiler/hosts.ts';
+import { compareHosts, compareIds, type HostMode } from '../../../compiler/cluster/hosts.ts';
 import { inventoryObject, inventorySchema } from '../../../compiler/inventory/schema.ts';
 import { fc } from '../../tools/property.ts';
 

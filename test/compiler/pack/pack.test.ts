@@ -19,21 +19,21 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeEach, describe, expect, test, vi } from 'vitest';
-import { bundle, type Contents, withTools } from '../../../compiler/bundle/bundle.ts';
-import { deliver } from '../../../compiler/bundle/deliver.ts';
-import { planAll } from '../../../compiler/compile.ts';
+import { type Contents, emitBundle, withTools } from '../../../compiler/bundle/bundle.ts';
+import { deliverBundle } from '../../../compiler/bundle/deliver.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { writeArchive } from '../../../compiler/pack/archive.ts';
-import { pack } from '../../../compiler/pack/pack.ts';
+import { packBundle } from '../../../compiler/pack/pack.ts';
 import { type Entry, endOfArchive, entryBlocks, isSafe } from '../../../compiler/pack/tar.ts';
-import { verify } from '../../../compiler/pack/verify.ts';
-import { signed } from '../../../compiler/plan/digest.ts';
-import { diff } from '../../../compiler/review/diff.ts';
+import { verifyBundle } from '../../../compiler/pack/verify.ts';
+import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { withDigest } from '../../../compiler/plan/digest.ts';
+import { diffBundles } from '../../../compiler/review/diff.ts';
+import { openDiffInput } from '../../../compiler/review/diff-input.ts';
+import { formatDiff } from '../../../compiler/review/format-diff.ts';
 import { reviewBundle } from '../../../compiler/review/review.ts';
-import { openSide } from '../../../compiler/review/sides.ts';
-import { differenceWords } from '../../../compiler/review/words.ts';
-import { sha256 } from '../../../compiler/sha256.ts';
 import { asPlanned, inspectTools, toolFiles } from '../../../compiler/tools/inspect.ts';
+import { sha256 } from '../../../compiler/util/sha256.ts';
 import { writeBundle } from '../../tools/write-bundle.ts';
 import { directoryOf, elsewhere, release } from '../tools/programs.ts';
 import { inventoryOf, inventoryText, type World } from '../world.ts';
@@ -50,10 +50,10 @@ const templates = loadTemplates();
 /** The files of a bundle with tools, as `plan compile --tools` makes them. */
 function contents(world: World): Contents {
   const { tools } = inspectTools(directoryOf(release));
-  const plans = planAll(inventoryOf(world)).map((plan) =>
-    signed({ ...plan, tools: asPlanned(tools) }),
+  const plans = buildPlans(inventoryOf(world)).map((plan) =>
+    withDigest({ ...plan, tools: asPlanned(tools) }),
   );
-  return withTools(bundle(plans, inventoryText(world), templates), toolFiles(tools));
+  return withTools(emitBundle(plans, inventoryText(world), templates), toolFiles(tools));
 }
 
 async function made(name: string, world: World): Promise<string> {
@@ -74,7 +74,7 @@ beforeEach(() => {
 });
 
 async function packed(directory: string) {
-  const outcome = await pack(directory, { ...request, out });
+  const outcome = await packBundle(directory, { ...request, out });
   expect(outcome.diagnostics).toEqual([]);
   if (outcome.result === null) throw new Error('not packed');
   return outcome.result;
@@ -101,7 +101,7 @@ function unpacked(file: string, into: string): string {
 }
 
 async function codesOf(target: string, asked = {}): Promise<readonly string[]> {
-  const verified = await verify(target, { ...nothing, ...asked });
+  const verified = await verifyBundle(target, { ...nothing, ...asked });
   return [String(verified.exit), ...new Set(verified.diagnostics.map(({ code }) => code))];
 }
 
@@ -179,7 +179,7 @@ describe('the archives', () => {
   test('the same bytes on every machine and release of Node', async () => {
     const sums = (await packed(recovery)).archives.map((each) => each.sha256);
     expect(sums).toEqual(
-      (await pack(recovery, { ...request, out: `${out}-2` })).result?.archives.map(
+      (await packBundle(recovery, { ...request, out: `${out}-2` })).result?.archives.map(
         (each) => each.sha256,
       ),
     );
@@ -199,7 +199,7 @@ describe('the archives', () => {
     for (const path of readdirSync(lossy, { recursive: true, encoding: 'utf8' })) {
       chmodSync(join(lossy, path), 0o777);
     }
-    const verified = await verify(lossy, nothing);
+    const verified = await verifyBundle(lossy, nothing);
     expect(verified.diagnostics.map(({ code }) => code)).toEqual(['BUN034', 'BUN034']);
     const { archives } = await packed(lossy);
     expect((await packed(recovery)).archives).toMatchObject(
@@ -209,13 +209,13 @@ describe('the archives', () => {
 
   test('a second time nothing changes; other bytes are never overwritten', async () => {
     await packed(recovery);
-    const again = await pack(recovery, { ...request, out });
+    const again = await packBundle(recovery, { ...request, out });
     expect(new Set(again.result?.archives.map(({ state }) => state))).toEqual(
       new Set(['unchanged']),
     );
     writeFileSync(join(out, 'acme-s-1.tar.gz'), 'precious');
     rmSync(join(out, 'acme-s-2.tar.gz'));
-    const refused = await pack(recovery, { ...request, out });
+    const refused = await packBundle(recovery, { ...request, out });
     expect([refused.exit, refused.diagnostics.map(({ code }) => code)]).toEqual([2, ['BUN037']]);
     expect(readFileSync(join(out, 'acme-s-1.tar.gz'), 'utf8')).toBe('precious');
     expect(existsSync(join(out, 'acme-s-2.tar.gz'))).toBe(false);
@@ -223,7 +223,7 @@ describe('the archives', () => {
   });
 
   test('where nothing can be made, it says so at once', async () => {
-    const nowhere = await pack(recovery, { ...request, out: '/proc/no/where' });
+    const nowhere = await packBundle(recovery, { ...request, out: '/proc/no/where' });
     expect(nowhere.diagnostics.map(({ code }) => code)).toEqual(['BUN038']);
   });
 
@@ -237,7 +237,7 @@ describe('the archives', () => {
   ])('%s: %s is not packed', async (code, _, change) => {
     const directory = copied();
     change(directory);
-    const { exit, diagnostics } = await pack(directory, { ...request, out });
+    const { exit, diagnostics } = await packBundle(directory, { ...request, out });
     expect(exit).toBeGreaterThan(0);
     expect(diagnostics.map((each) => each.code)).toEqual([code]);
     expect(existsSync(out)).toBe(false);
@@ -246,15 +246,17 @@ describe('the archives', () => {
   test('BUN036: what was unpacked from a host archive is not packed again; BUN038, BUN044: no place', async () => {
     const { archives } = await packed(recovery);
     const on = unpacked(archives[0]?.file ?? '', join(out, 'host'));
-    const codes = (await pack(on, { ...request, out })).diagnostics.map(({ code }) => code);
+    const codes = (await packBundle(on, { ...request, out })).diagnostics.map(({ code }) => code);
     expect(new Set(codes)).toEqual(new Set(['BUN036']));
     const file = archives[0]?.file ?? '';
-    expect((await pack(recovery, { ...request, out: file })).diagnostics[0]?.code).toBe('BUN038');
+    expect((await packBundle(recovery, { ...request, out: file })).diagnostics[0]?.code).toBe(
+      'BUN038',
+    );
     const link = join(out, 'link');
     symlinkSync(recovery, link);
     const candidate = join(candidates, 's-1/packed');
     for (const inside of [recovery, join(recovery, 'packed'), join(link, 'packed'), candidate]) {
-      const { diagnostics } = await pack(recovery, { ...request, out: inside });
+      const { diagnostics } = await packBundle(recovery, { ...request, out: inside });
       expect(diagnostics.map(({ code }) => code)).toEqual(['BUN044']);
     }
   });
@@ -270,12 +272,16 @@ describe.each([
     on = unpacked(archives[1]?.file ?? '', join(out, 'host'));
   });
   const check = () => {
-    return deliver(contents(world), { directory: on, compareOnly: true, diff: true }, noChecks);
+    return deliverBundle(
+      contents(world),
+      { directory: on, compareOnly: true, diff: true },
+      noChecks,
+    );
   };
   const compared = async (old: string, now: string) => {
-    const [before, after] = [await openSide(old), await openSide(now)];
+    const [before, after] = [await openDiffInput(old), await openDiffInput(now)];
     if (!('scripts' in before && 'scripts' in after)) throw new Error('no side');
-    return diff(before, after);
+    return diffBundles(before, after);
   };
 
   test('is as compiled, as reviewed and the same, without the scripts of the others', async () => {
@@ -285,7 +291,7 @@ describe.each([
       for (const sides of [[on, other] as const, [other, on] as const]) {
         const difference = await compared(...sides);
         expect(difference).toMatchObject({ same: true, absent });
-        expect(differenceWords(difference)).toBe(
+        expect(formatDiff(difference)).toBe(
           `No difference, without the scripts of ${absent.join(', ')}.\n`,
         );
       }
@@ -299,7 +305,7 @@ describe.each([
     expect((await reviewBundle(on, null)).diagnostics).toMatchObject([{ code: 'REV002' }]);
     const difference = await compared(directory, on);
     expect(difference.scripts).toMatchObject([{ what: 'removed', name: undo }]);
-    expect(differenceWords(difference)).toContain(
+    expect(formatDiff(difference)).toContain(
       `\nCompared without the scripts of ${absent.join(', ')}.\n`,
     );
   });
@@ -312,7 +318,7 @@ describe('plan verify', () => {
       expect(await codesOf(target, { digest: manifest })).toEqual(['0']);
     }
     const [first] = archives;
-    const verified = await verify(first?.file ?? '', nothing);
+    const verified = await verifyBundle(first?.file ?? '', nothing);
     expect(verified.result).toMatchObject({ hosts: ['s-1'], absent: ['s-2', 's-3', 'c-1'] });
     expect(await codesOf(unpacked(first?.file ?? '', join(out, 'host')))).toEqual(['0']);
     expect(await codesOf(recovery, { digest: '0'.repeat(64) })).toEqual(['1', 'BUN041']);
@@ -334,15 +340,15 @@ describe('plan verify', () => {
       writeFileSync(join(directory, name), text.replaceAll('\n', '\r\n'));
     }
     const said = await Promise.all([
-      verify(directory, nothing),
-      pack(directory, { ...request, out }),
+      verifyBundle(directory, nothing),
+      packBundle(directory, { ...request, out }),
       reviewBundle(directory, null),
-      deliver(contents(lost), { directory, compareOnly: true }, noChecks),
+      deliverBundle(contents(lost), { directory, compareOnly: true }, noChecks),
     ]);
     expect(said.map(({ diagnostics }) => diagnostics.map(({ code }) => code))).toEqual(
       Array(4).fill(['BUN045']),
     );
-    expect(await openSide(directory)).toMatchObject([{ code: 'BUN045' }]);
+    expect(await openDiffInput(directory)).toMatchObject([{ code: 'BUN045' }]);
   });
 
   test('what is no bundle', async () => {
@@ -424,13 +430,13 @@ describe('signatures', () => {
   const signer = { allowed: signers, identity: 'ops@example.com' };
 
   test('signed, verified, and the same bytes again', async () => {
-    const outcome = await pack(recovery, { ...request, key, out });
+    const outcome = await packBundle(recovery, { ...request, key, out });
     expect(outcome.result?.signed).toBe(true);
     const [first] = outcome.result?.archives ?? [];
     const file = first?.file ?? '';
     expect(listed(file)).toContain('SHA256SUMS.sig');
     expect(await codesOf(file, { signer })).toEqual(['0']);
-    const again = await pack(recovery, { ...request, key, out });
+    const again = await packBundle(recovery, { ...request, key, out });
     expect(again.result?.archives.every(({ state }) => state === 'unchanged')).toBe(true);
     const on = unpacked(file, join(out, 'host'));
     expect(await codesOf(on, { signer })).toEqual(['0']);
@@ -443,9 +449,13 @@ describe('signatures', () => {
   });
 
   test('BUN040: no key; BUN043: no ssh-keygen', async () => {
-    const { exit, diagnostics } = await pack(recovery, { ...request, key: '/nonexistent', out });
+    const { exit, diagnostics } = await packBundle(recovery, {
+      ...request,
+      key: '/nonexistent',
+      out,
+    });
     expect([exit, diagnostics.map(({ code }) => code)]).toEqual([2, ['BUN040']]);
-    const { archives } = (await pack(recovery, { ...request, key, out })).result ?? {
+    const { archives } = (await packBundle(recovery, { ...request, key, out })).result ?? {
       archives: [],
     };
     const path = process.env.PATH;
@@ -462,7 +472,7 @@ test('a moved bundle packs to the same archives', async () => {
   const { archives } = await packed(recovery);
   const moved = copied();
   renameSync(moved, `${moved}-moved`);
-  const other = (await pack(`${moved}-moved`, { ...request, out: `${out}-moved` })).result;
+  const other = (await packBundle(`${moved}-moved`, { ...request, out: `${out}-moved` })).result;
   expect(other?.archives.map((each) => each.sha256)).toEqual(archives.map((each) => each.sha256));
   expect(sha256(readFileSync(archives[0]?.file ?? ''))).toBe(archives[0]?.sha256);
 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { planAll } from '../../../compiler/compile.ts';
 import type { Inventory } from '../../../compiler/inventory/schema.ts';
+import { buildPlans } from '../../../compiler/pipeline/compile.ts';
 import { inventoryOf, planOf, scriptTexts, type World } from '../world.ts';
 
 /** The paths of the recovery, in the order of execution. */
@@ -152,7 +152,7 @@ describe('what the plan says about itself', () => {
   });
 
   test('before an incident there is a plan for each server host', () => {
-    const plans = planAll(inventoryOf({ servers: ['-', '-', '-'], clients: ['-'] }));
+    const plans = buildPlans(inventoryOf({ servers: ['-', '-', '-'], clients: ['-'] }));
     expect(plans.map((plan) => plan.name)).toEqual(['acme-s-1', 'acme-s-2', 'acme-s-3']);
     expect(plans.map((plan) => plan.quorum.verdict)).toEqual(['unknown', 'unknown', 'unknown']);
   });
@@ -163,7 +163,7 @@ describe('what the plan says about itself', () => {
       recovery: { host: 's-1' },
     });
     const digests = (...inventories: readonly Inventory[]) =>
-      new Set(inventories.map((each) => planAll(each)[0]?.inventory));
+      new Set(inventories.map((each) => buildPlans(each)[0]?.inventory));
     const hosts = inventory.hosts.map((host) => ({ ...host, notes: 'in room B' }));
     const because = { ...inventory.recovery, because: 'it holds the most' };
     const before = { ...inventory.before, keep: 30 };

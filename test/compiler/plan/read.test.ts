@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { planText } from '../../../compiler/bundle/bundle.ts';
-import { planDigest, signed } from '../../../compiler/plan/digest.ts';
+import { serializePlan } from '../../../compiler/bundle/bundle.ts';
+import { planDigest, withDigest } from '../../../compiler/plan/digest.ts';
 import { planFormat } from '../../../compiler/plan/format.ts';
 import { readPlan } from '../../../compiler/plan/read.ts';
 import { planOf, type World } from '../world.ts';
@@ -27,10 +27,10 @@ const worlds: readonly World[] = [
 
 test.each(worlds)('a plan is read back as it was written', (world) => {
   const plan = planOf(world);
-  expect(readPlan(planText(plan), 'plan.json')).toEqual({ ok: true, plan });
+  expect(readPlan(serializePlan(plan), 'plan.json')).toEqual({ ok: true, plan });
 });
 
-const text = planText(planOf({ servers: ['alive', 'returning', 'returning'] }));
+const text = serializePlan(planOf({ servers: ['alive', 'returning', 'returning'] }));
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON that is edited
 type Json = any;
@@ -138,7 +138,7 @@ test('of another release, only what the inventory said is read', () => {
   const { before: _, ...cluster } = plan.cluster;
   const older = { format: 'plan/1', cluster, recovery, phases: 'anything' };
   expect(readPlan(JSON.stringify(older), 'plan.json')).toEqual({ ok: true, plan });
-  const other = signed({ ...plan, compiler: '0.0.1', quorum: 'anything' });
+  const other = withDigest({ ...plan, compiler: '0.0.1', quorum: 'anything' });
   expect(readPlan(JSON.stringify(other), 'plan.json')).toEqual({ ok: true, plan });
   const changed = { ...other, recovery: { ...recovery, tokenWindow: 13 } };
   expect(readPlan(JSON.stringify(changed), 'plan.json')).toMatchObject({

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { readRecord } from '../../../compiler/record/read.ts';
-import { timelineMarkdown, timelineOf } from '../../../compiler/record/timeline.ts';
+import { buildTimeline, formatTimeline } from '../../../compiler/record/timeline.ts';
 
 /** A line as a script writes it. */
 function line(fields: Readonly<Record<string, unknown>>): string {
@@ -56,7 +56,7 @@ describe('reading', () => {
 });
 
 function timeline(...lines: readonly Readonly<Record<string, unknown>>[]) {
-  return timelineOf(readRecord(lines.map((each) => `${line(each)}\n`).join(''), 'r').entries);
+  return buildTimeline(readRecord(lines.map((each) => `${line(each)}\n`).join(''), 'r').entries);
 }
 
 test('a run begins before its checks, which come before its first line', () => {
@@ -106,7 +106,7 @@ describe('the timeline', () => {
   });
 
   test('as Markdown: results in words, and no text is taken for markup', () => {
-    const text = timelineMarkdown(
+    const text = formatTimeline(
       timeline(
         start,
         end,
@@ -133,7 +133,7 @@ test('the log of a host: runs with their options, changes and ends; an interrupt
   ].join('\n');
   const { entries, diagnostics } = readRecord(`${log}\n`, 'log');
   expect(diagnostics).toEqual([]);
-  const { runs, confirmations } = timelineOf(entries);
+  const { runs, confirmations } = buildTimeline(entries);
   expect(runs).toMatchObject([
     { host: 'host-1', incident: 2, status: 1, step: '1.3', changes: 1, seconds: 6 },
     { began: '2026-12-23T16:25:00Z', status: null, arguments: ['--apply'] },

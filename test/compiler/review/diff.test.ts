@@ -1,15 +1,15 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { bundle } from '../../../compiler/bundle/bundle.ts';
-import { planAll } from '../../../compiler/compile.ts';
-import type { EmittedFile } from '../../../compiler/emit/script.ts';
+import { emitBundle } from '../../../compiler/bundle/bundle.ts';
+import type { EmittedFile } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
-import { parse } from '../../../compiler/inventory/parse.ts';
-import { type Difference, diff } from '../../../compiler/review/diff.ts';
-import { openSide, type Side } from '../../../compiler/review/sides.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { type Difference, diffBundles } from '../../../compiler/review/diff.ts';
+import { type DiffInput, openDiffInput } from '../../../compiler/review/diff-input.ts';
+import { formatDiff } from '../../../compiler/review/format-diff.ts';
 import { changedValues } from '../../../compiler/review/values.ts';
-import { differenceWords } from '../../../compiler/review/words.ts';
 import { inventoryText } from '../world.ts';
 import { edit, filesOf, lost, scriptsOf, sharedFunction, written } from './delivered.ts';
 
@@ -28,36 +28,36 @@ function place(some: readonly EmittedFile[]): string {
 
 const old = place(files);
 
-async function sideOf(path: string): Promise<Side> {
-  const side = await openSide(path);
+async function sideOf(path: string): Promise<DiffInput> {
+  const side = await openDiffInput(path);
   if (!('scripts' in side)) throw new Error(side.map(({ what }) => what).join('; '));
   return side;
 }
 
 async function compared(after: string, before = old): Promise<Difference> {
-  return diff(await sideOf(before), await sideOf(after));
+  return diffBundles(await sideOf(before), await sideOf(after));
 }
 
 /** The bundle of the inventory with one text replaced. */
 function changed(from: string, to: string): string {
   const text = inventoryText(lost).replace(from, to);
-  const parsed = parse(text, 'changed.json');
+  const parsed = parseInventory(text, 'changed.json');
   if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
-  return place([...bundle(planAll(parsed.inventory), text, loadTemplates())]);
+  return place([...emitBundle(buildPlans(parsed.inventory), text, loadTemplates())]);
 }
 
 test('the same bundle, and the same plan', async () => {
   expect((await compared(place(files))).same).toBe(true);
   expect((await compared(join(old, 'plan.json'), join(old, 'plan.json'))).same).toBe(true);
   expect((await compared(join(old, 'plan.json'))).same).toBe(true);
-  expect(differenceWords(await compared(old))).toBe('No difference.\n');
+  expect(formatDiff(await compared(old))).toBe('No difference.\n');
 });
 
 test('a file that SHA256SUMS does not list', async () => {
   const more = place(files);
   writeFileSync(join(more, '08-more-on-s-1.sh'), 'evil');
-  expect(differenceWords(await compared(more))).toContain('08-more-on-s-1.sh');
-  expect(differenceWords(await compared(old, more))).toContain('08-more-on-s-1.sh');
+  expect(formatDiff(await compared(more))).toContain('08-more-on-s-1.sh');
+  expect(formatDiff(await compared(old, more))).toContain('08-more-on-s-1.sh');
 });
 
 test('an address in the inventory: what it is, and where it shows', async () => {
@@ -75,7 +75,7 @@ test('an address in the inventory: what it is, and where it shows', async () => 
       lines: [],
     },
   });
-  const words = differenceWords(difference);
+  const words = formatDiff(difference);
   expect(words).toMatch(
     /^ {2}s-2: address 10\.0\.1\.2 -> 10\.0\.1\.9; in [0-9]+ scripts: .* \(.*OTHERS.*\)$/mu,
   );
@@ -98,7 +98,7 @@ test('a line of a template: the function and how many scripts carry it', async (
   );
   const difference = await compared(after);
   expect(difference).toMatchObject({ values: [], scripts: [], commands: [], lines: [] });
-  expect(differenceWords(difference)).toContain(
+  expect(formatDiff(difference)).toContain(
     `Functions\n  function ${name} changed in ${carriers.length} scripts: `,
   );
 });
@@ -177,7 +177,7 @@ test.each<readonly [string, () => string, string]>([
 ])('in words: %s', async (_, after, want) => {
   const difference = await compared(after());
   expect(difference.same).toBe(false);
-  expect(differenceWords(difference)).toContain(want);
+  expect(formatDiff(difference)).toContain(want);
 });
 
 test.each<readonly [string, unknown, unknown, readonly string[]]>([

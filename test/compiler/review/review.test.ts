@@ -2,7 +2,7 @@ import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
-import { planAll } from '../../../compiler/compile.ts';
+import { buildPlans } from '../../../compiler/pipeline/compile.ts';
 import { digestLines, reviewBundle, reviewWords } from '../../../compiler/review/review.ts';
 import { inventoryOf } from '../world.ts';
 import {
@@ -80,7 +80,7 @@ test('a file of digests that an older plan printed: only the other files are new
 });
 
 describe('after a change of the inventory', () => {
-  const [plan] = planAll(inventoryOf(lost));
+  const [plan] = buildPlans(inventoryOf(lost));
   const token = plan?.inventory.slice(0, 12) ?? '';
   const changed = written(filesOf({ ...lost, recovery: { deadlines: { stop: 77 } } }));
   afterAll(() => rmSync(changed, { recursive: true }));

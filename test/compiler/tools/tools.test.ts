@@ -3,8 +3,8 @@
 import { readFileSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { planText } from '../../../compiler/bundle/bundle.ts';
-import { signed } from '../../../compiler/plan/digest.ts';
+import { serializePlan } from '../../../compiler/bundle/bundle.ts';
+import { withDigest } from '../../../compiler/plan/digest.ts';
 import { readPlan } from '../../../compiler/plan/read.ts';
 import { readElf } from '../../../compiler/tools/elf.ts';
 import {
@@ -178,14 +178,17 @@ describe('the plan and its tools', () => {
   });
 
   test('plan.json without tools does not mention them; tools out of order are refused', () => {
-    expect(planText(plan)).not.toContain('"tools"');
+    expect(serializePlan(plan)).not.toContain('"tools"');
     const tools = asPlanned(inspectTools(directoryOf({ ...release })).tools);
-    expect(readPlan(planText(signed({ ...plan, tools })), 'plan.json').ok).toBe(true);
-    const wrong = readPlan(planText(signed({ ...plan, tools: [...tools].reverse() })), 'plan.json');
+    expect(readPlan(serializePlan(withDigest({ ...plan, tools })), 'plan.json').ok).toBe(true);
+    const wrong = readPlan(
+      serializePlan(withDigest({ ...plan, tools: [...tools].reverse() })),
+      'plan.json',
+    );
     expect(wrong.ok).toBe(false);
-    expect(readPlan(planText(signed({ ...plan, tools: [] })), 'plan.json').ok).toBe(false);
+    expect(readPlan(serializePlan(withDigest({ ...plan, tools: [] })), 'plan.json').ok).toBe(false);
     // Another tool in the plan, with the old digest of the plan.
-    expect(readPlan(planText({ ...plan, tools }), 'plan.json').ok).toBe(false);
+    expect(readPlan(serializePlan({ ...plan, tools }), 'plan.json').ok).toBe(false);
   });
 });
 

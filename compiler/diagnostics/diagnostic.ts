@@ -1,0 +1,126 @@
+// A problem -> a Diagnostic, as data.
+
+import { compareText } from '../util/characters.ts';
+import { editDistance } from '../util/edit-distance.ts';
+import { type Code, codes, type Severity } from './codes.ts';
+
+/** A position in a text. Both count from 1; columns are UTF-16 units, as in editors. */
+export interface Position {
+  readonly line: number;
+  readonly column: number;
+}
+
+/** A part of a text. `end` is the position after its last character. */
+export interface Span extends Position {
+  readonly end: Position;
+}
+
+/** One finding. The four numbers are all null if it has no position in the file. */
+export interface Diagnostic {
+  readonly code: Code;
+  readonly severity: Severity;
+  readonly file: string;
+  readonly line: number | null;
+  readonly column: number | null;
+  /** The position after the last character. Without a known end, that of the first character. */
+  readonly endLine: number | null;
+  readonly endColumn: number | null;
+  /** What is wrong, in one line. */
+  readonly what: string;
+  /** Why that is a problem. */
+  readonly why: string;
+  /** What to do about it. */
+  readonly remedy: string;
+}
+
+/** Where a finding is: a file as a whole, or a position in it. */
+type At = string | readonly [file: string, position: Position | Span | null];
+
+/** A finding with the severity of its code. */
+export function createDiagnostic(
+  code: Code,
+  at: At,
+  { what, why, remedy }: Pick<Diagnostic, 'what' | 'why' | 'remedy'>,
+): Diagnostic {
+  const [file, position] = typeof at === 'string' ? [at, null] : at;
+  const end = position !== null && 'end' in position ? position.end : position;
+  return {
+    code,
+    severity: codes[code].severity,
+    file,
+    line: position?.line ?? null,
+    column: position?.column ?? null,
+    endLine: end?.line ?? null,
+    endColumn: end?.column ?? null,
+    what,
+    why,
+    remedy,
+  };
+}
+
+/** Makes findings about files. Their reason and remedy depend on the code alone. */
+export function createDiagnosticFactory<Known extends Code>(
+  advice: Readonly<Record<Known, readonly [why: string, remedy: string]>>,
+): (code: Known, file: string, what: string) => Diagnostic {
+  return (code, file, what) => {
+    const [why, remedy] = advice[code];
+    return createDiagnostic(code, file, { what, why, remedy });
+  };
+}
+
+/** Whether any of them is an error. */
+export function hasErrors(diagnostics: readonly Diagnostic[]): boolean {
+  return diagnostics.some(({ severity }) => severity === 'error');
+}
+
+/** The findings, with warnings counted as errors. Notes stay notes. */
+export function promoteWarnings(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
+  return diagnostics.map((each) =>
+    each.severity === 'warning' ? { ...each, severity: 'error' } : each,
+  );
+}
+
+/** At most so many findings, in their order: of more, errors before warnings before notes. */
+export function limitDiagnostics(
+  diagnostics: readonly Diagnostic[],
+  most: number,
+): readonly Diagnostic[] {
+  if (diagnostics.length <= most) return diagnostics;
+  const ranks = { error: 0, warning: 1, note: 2 } as const;
+  const shown = [0, 1, 2].flatMap((rank) =>
+    diagnostics.filter((each) => ranks[each.severity] === rank),
+  );
+  const kept = new Set(shown.slice(0, most));
+  return diagnostics.filter((each) => kept.has(each));
+}
+
+/** The findings ordered by position, without duplicates. */
+export function sortDiagnostics(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
+  const said = new Map(diagnostics.map((each) => [JSON.stringify(each), each]));
+  return [...said.values()].sort(
+    (a, b) =>
+      compareText(a.file, b.file) ||
+      (a.line ?? 0) - (b.line ?? 0) ||
+      (a.column ?? 0) - (b.column ?? 0) ||
+      compareText(a.code, b.code) ||
+      compareText(a.what, b.what),
+  );
+}
+
+/**
+ * The candidate closest to a misspelled word, by edit distance (swapped neighbours count as one, case
+ * is ignored); null if none is close. Of several equally close ones, the first.
+ */
+export function findClosestMatch(word: string, candidates: readonly string[]): string | null {
+  if (word.length > 64) return null;
+  let best: { readonly candidate: string; readonly distance: number } | null = null;
+  for (const candidate of candidates) {
+    const limit = Math.max(1, Math.floor(Math.min(word.length, candidate.length) / 3));
+    if (Math.abs(word.length - candidate.length) > limit) continue;
+    const distance = editDistance(word.toLowerCase(), candidate.toLowerCase());
+    if (distance <= limit && distance < (best?.distance ?? Number.POSITIVE_INFINITY)) {
+      best = { candidate, distance };
+    }
+  }
+  return best?.candidate ?? null;
+}

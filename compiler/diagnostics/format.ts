@@ -1,0 +1,66 @@
+// Diagnostics -> lines for people. Loaded only if there are any: to know how wide characters are takes long.
+
+import { escapeInvisible } from '../util/characters.ts';
+import type { Diagnostic } from './diagnostic.ts';
+import { formatExcerpt } from './excerpt.ts';
+
+/** How diagnostics are written for people. */
+export interface FormatOptions {
+  readonly colour: boolean;
+  /** Texts of files that diagnostics are about, by the name of the file: their lines are shown. */
+  readonly sources?: ReadonlyMap<string, string>;
+}
+
+/**
+ * The text form: `file:line:column: error[CODE]: what`, the line of the file with a caret under the
+ * value, then why and what to do, indented, and an empty line. Every line ends in a line feed.
+ * Characters without a glyph are shown as escapes.
+ */
+export function formatDiagnostics(diagnostics: readonly Diagnostic[], form: FormatOptions): string {
+  return diagnostics.map((each) => format(each, form)).join('');
+}
+
+function format(given: Diagnostic, form: FormatOptions): string {
+  const { file, line, column, severity, code } = given;
+  const place = line === null ? file : `${file}:${line}:${column}`;
+  const paint = (style: keyof typeof styles, text: string) =>
+    form.colour ? `${styles[style]}${text}${styles.plain}` : text;
+  const shown = sourceOf(given, form.sources);
+  const number = String(line ?? '');
+  const gutter = (text: string) => paint('faint', `${text.padStart(number.length + 2)} |`);
+  return [
+    `${paint('strong', `${escapeInvisible(place)}:`)} ${paint(severity, `${severity}[${code}]`)}: ` +
+      paint('strong', escapeInvisible(given.what)),
+    ...(shown === null
+      ? []
+      : [
+          `${gutter(number)} ${shown[0]}`.trimEnd(),
+          `${gutter('')} ${shown[1].replace(/\^+/u, (carets) => paint(severity, carets))}`,
+        ]),
+    `  why: ${escapeInvisible(given.why)}`,
+    `  do:  ${escapeInvisible(given.remedy)}`,
+    '',
+    '',
+  ].join('\n');
+}
+
+function sourceOf(
+  given: Diagnostic,
+  sources: FormatOptions['sources'],
+): ReturnType<typeof formatExcerpt> {
+  const { file, line, column, endLine, endColumn } = given;
+  const text = sources?.get(file);
+  if (text === undefined || line === null || column === null) return null;
+  // Of a value of several lines, the first line is shown.
+  const end = endLine === line ? (endColumn ?? column) : Number.POSITIVE_INFINITY;
+  return formatExcerpt(text, { line, column, end });
+}
+
+const styles = {
+  strong: '\u001b[1m',
+  faint: '\u001b[2m',
+  error: '\u001b[31m',
+  warning: '\u001b[33m',
+  note: '\u001b[36m',
+  plain: '\u001b[0m',
+} as const;

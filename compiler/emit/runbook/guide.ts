@@ -1,0 +1,81 @@
+// Plan -> the sections of the guide, each with the scripts that carry it out, or why there is none.
+
+import type { Plan, Script } from '../../plan/ir.ts';
+import { summarizeScript } from '../parts.ts';
+import { createScriptEmitter } from '../scripts/script.ts';
+import type { Templates } from '../templates.ts';
+
+/** A section of the guide and its scripts in a plan. */
+export interface GuideRow {
+  readonly guide: string;
+  readonly title: string;
+  readonly scripts: readonly Pick<Script, 'path' | 'when' | 'host'>[];
+  /** Why the section has no script. */
+  readonly because: readonly string[];
+}
+
+const disk = 'the recovery host is a new machine without old data';
+const removal = 'every host of this plan comes back with its own record';
+const join = 'no server host of this plan joins as a new one';
+const client = 'no client host of this plan joins as a new one';
+
+/** The sections, in the order of the guide, with the reason if a plan has no script for one. */
+const sections: readonly (readonly [guide: string, title: string, because: string])[] = [
+  ['1.1', 'Take a snapshot', ''],
+  ['1.2', 'Verify the snapshot', ''],
+  ['1.3', 'Stop all Control Plane services', ''],
+  ['2.1', 'Select the recovery host', 'the inventory names it, or "plan choose" finds it'],
+  ['2.2', 'Back up existing etcd data', disk],
+  ['2.3', 'Restore the snapshot', ''],
+  ['2.4', 'Fix ownership', disk],
+  ['3.1', 'Kill any running etcd', 'the scripts hold the lock of the database, so none can run'],
+  [
+    '3.2',
+    'Run etcd with --force-new-cluster',
+    'the inventory skips it: the restore has one member',
+  ],
+  ['3.3', 'Fix ownership again', 'no other user has written to the restored data'],
+  ['4.1', 'Start the Control Plane service', ''],
+  ['4.2', 'Verify the API', ''],
+  ['4.3', 'Verify etcd health', 'an API that serves the cluster has an etcd that is healthy'],
+  ['4.4', 'Check the etcd members', ''],
+  ['5.1', 'Calculate the quorum threshold', removal],
+  ['5.2', 'Remove lost hosts one at a time', removal],
+  ['6.1a', 'Stop the lost server host', join],
+  ['6.1b', 'Clear its state', join],
+  ['6.1c', 'Start it', join],
+  ['6.1d', 'Get the join token', join],
+  ['6.1e', 'Join it', join],
+  ['6.1f', 'Verify the quorum', join],
+  ['6.2', 'Rejoin the remaining server hosts', 'each has a script of its own, as in 6.1'],
+  ['7.1a', 'Stop the lost client host', client],
+  ['7.1b', 'Clear its credentials', client],
+  ['7.1c', 'Start it', client],
+  ['7.1d', 'Get the join token', client],
+  ['7.1e', 'Join it', client],
+  ['8.1', 'Restart all hosts', 'the inventory asks for no restart'],
+  ['8.2', 'Verify all hosts', ''],
+  ['8.3', 'Verify databases', ''],
+  ['8.4', 'Verify the etcd cluster', ''],
+];
+
+/** All sections in the order of the guide. */
+export function buildGuideRows(plan: Plan, templates: Templates): readonly GuideRow[] {
+  const emitScript = createScriptEmitter(plan, templates);
+  const pages = plan.scripts.map((script) => {
+    const { path, when, host } = script;
+    return {
+      sections: summarizeScript(emitScript(script).text).sections,
+      script: { path, when, host },
+    };
+  });
+  return sections.map(([guide, title, because]) => {
+    const scripts = pages.filter((page) => page.sections.includes(guide));
+    return {
+      guide,
+      title,
+      scripts: scripts.map(({ script }) => script),
+      because: scripts.length === 0 ? [because] : [],
+    };
+  });
+}

@@ -1,0 +1,61 @@
+// The differences between two bundles -> lines for a terminal.
+
+import { describeAbsentHosts } from '../cluster/hosts.ts';
+import type { Change, Difference, ValueDifference } from './diff.ts';
+import { scriptWords } from './review.ts';
+
+/** The differences in words, one a line, by what they are. */
+export function formatDiff(difference: Difference): string {
+  const without = describeAbsentHosts(difference.absent);
+  if (difference.same) return `No difference${without}.\n`;
+  const { values, scripts, files, functions } = difference;
+  const inScripts = (kind: string, changes: readonly Change[]) =>
+    changes.flatMap((change) => [
+      `${kind}${change.name} ${change.what} in ${scriptWords(change.scripts)}`,
+      ...textsOf(change),
+    ]);
+  const groups: readonly (readonly [string, readonly string[]])[] = [
+    ['Values', values.map(valueLine)],
+    [
+      'Scripts',
+      scripts.map(({ what, name, ...texts }) => `${name} ${what} (${texts.after ?? texts.before})`),
+    ],
+    ['Steps', inScripts('step ', difference.steps)],
+    ['Guards', inScripts('guard ', difference.guards)],
+    ['Values in scripts', inScripts('', difference.scriptValues)],
+    ['Commands', inScripts('command ', difference.commands)],
+    [
+      'Functions',
+      functions.map(
+        ({ what, name, scripts: all }) => `function ${name} ${what} in ${scriptWords(all)}`,
+      ),
+    ],
+    ['Other lines of scripts', inScripts('', difference.lines)],
+    ['Other files', files.map(({ what, name }) => `${name} ${what}`)],
+  ];
+  const found = groups
+    .filter(([, all]) => all.length > 0)
+    .map(([title, all]) => `${title}\n${all.map((line) => `  ${line}\n`).join('')}`);
+  return [...found, ...(without === '' ? [] : [`Compared${without.slice(1)}.\n`])].join('\n');
+}
+
+function valueLine({ name, before, after, scripts, ...places }: ValueDifference): string {
+  const change =
+    before === null
+      ? `${name} ${after} added`
+      : after === null
+        ? `${name} ${before} removed`
+        : `${name} ${before} -> ${after}`;
+  if (scripts.length === 0) return change;
+  const all = [...places.values, ...places.commands, ...places.also];
+  return `${change}; in ${scriptWords(scripts)} (${[...new Set(all)].join(', ')})`;
+}
+
+/** What stood there and what stands there, shortened. */
+function textsOf({ before, after }: Change): readonly string[] {
+  const short = (text: string) => (text.length > 160 ? `${text.slice(0, 157)}...` : text);
+  return [
+    ...(before === null ? [] : [`  - ${short(before)}`]),
+    ...(after === null ? [] : [`  + ${short(after)}`]),
+  ];
+}
