@@ -1,0 +1,29 @@
+// The backup schedule, as the scripts in before/ and the runbook need it.
+
+import type { Plan } from '../../plan/ir.ts';
+
+export function backupView({ cluster: { before, api } }: Plan) {
+  const hourly = before.schedule === 'hourly';
+  const backupHour = hourly ? '*' : formatHour(before.hour);
+  const rehearsalHour = formatHour(before.hour + 1);
+  const apiFiles = api.scheme === 'https' ? [api.caCert, api.clientCert, api.clientKey] : [];
+  return {
+    backup: {
+      period: hourly ? 'hour' : 'day',
+      offHost: before.rsync !== null || before.rclone !== null,
+      rsync: before.rsync === null ? null : toRsyncDirectory(before.rsync),
+      files: [...new Set([...apiFiles, ...before.files])],
+      calendar: { snapshot: `*-*-* ${backupHour}:00`, rehearse: `Sun *-*-* ${rehearsalHour}:30` },
+      cron: { snapshot: `20 ${backupHour} * * *`, rehearse: `50 ${rehearsalHour} * * 0` },
+    },
+  };
+}
+
+function formatHour(hour: number): string {
+  return String(hour % 24).padStart(2, '0');
+}
+
+/** Without a trailing slash, rsync treats a new target as a file and overwrites it on every run. */
+function toRsyncDirectory(target: string): string {
+  return /[/:]$/u.test(target) ? target : `${target}/`;
+}
