@@ -78,7 +78,12 @@ func (a *app) runInitialised(ctx, service context.Context) error {
 
 func (a *app) startServices(service context.Context) error {
 	var err error
-	if a.docker, err = openDocker(service); err != nil {
+	if a.settings.systemd {
+		err = requirePostgresPackages(service)
+	} else {
+		a.docker, err = openDocker(service)
+	}
+	if err != nil {
 		return fmt.Errorf("failed to initialize orchestrator: %w", err)
 	}
 	if err := a.updateHost(service); err != nil {

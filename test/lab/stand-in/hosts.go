@@ -71,6 +71,9 @@ func (a *app) updateHost(ctx context.Context) error {
 		CPUs:     a.docker.NCPU,
 		MemBytes: a.docker.MemTotal,
 	}
+	if a.settings.systemd {
+		record.Orchestrator, record.Cohort = "systemd", nil
+	}
 	if a.settings.older {
 		record.Hostname, record.IPv4Address = a.settings.hostname, a.settings.addresses[0]
 	} else {
@@ -82,13 +85,16 @@ func (a *app) updateHost(ctx context.Context) error {
 }
 
 func (a *app) updateStatus(ctx context.Context) error {
-	info, err := readDocker(ctx)
-	if err != nil {
-		return err
-	}
 	status := storedStatus{
 		HostID: a.settings.hostID, UpdatedAt: time.Now(), State: "healthy",
-		Components: map[string]component{"etcd": a.node.health(), "docker": dockerHealth(info)},
+		Components: map[string]component{"etcd": a.node.health()},
+	}
+	if !a.settings.systemd {
+		info, err := readDocker(ctx)
+		if err != nil {
+			return err
+		}
+		status.Components["docker"] = dockerHealth(info)
 	}
 	for _, part := range status.Components {
 		if !part.Healthy {
@@ -161,10 +167,6 @@ func (a *app) describeHost(record storedHost, status storedStatus) map[string]an
 		"data_dir":     record.DataDir,
 		"cpus":         record.CPUs,
 		"memory":       readableBytes(record.MemBytes),
-		"cohort": map[string]any{
-			"type": record.Cohort.Type, "member_id": record.Cohort.MemberID,
-			"control_available": record.Cohort.ControlAvailable,
-		},
 		"status": map[string]any{
 			"state":      status.State,
 			"updated_at": status.UpdatedAt.Format(time.RFC3339),
@@ -172,6 +174,9 @@ func (a *app) describeHost(record storedHost, status storedStatus) map[string]an
 		},
 		"default_pgedge_version":    version,
 		"supported_pgedge_versions": []any{version},
+	}
+	if record.Cohort != nil {
+		described["cohort"] = record.Cohort
 	}
 	if a.settings.older {
 		described["hostname"], described["ipv4_address"] = record.Hostname, record.IPv4Address

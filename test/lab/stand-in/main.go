@@ -15,8 +15,14 @@ import (
 
 func main() {
 	if len(os.Args) < 2 || os.Args[1] != "run" {
-		fmt.Fprintln(os.Stderr, "usage: pgedge-control-plane run")
+		fmt.Fprintln(os.Stderr, "usage: pgedge-control-plane run [--config-path FILE]")
 		os.Exit(2)
+	}
+	if len(os.Args) == 4 && os.Args[2] == "--config-path" {
+		if err := loadConfigFile(os.Args[3]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
 	}
 	slog.SetDefault(slog.New(slog.NewJSONHandler(os.Stdout, nil)))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

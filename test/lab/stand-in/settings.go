@@ -23,6 +23,7 @@ const (
 type settings struct {
 	hostID, dataDir     string
 	older               bool // the generation before v0.7.0
+	systemd             bool // the orchestrator; otherwise Swarm
 	hostname            string
 	addresses           []string // peer addresses; one in the older generation
 	clientAddresses     []string
@@ -70,6 +71,7 @@ func loadSettings() (*settings, error) {
 	s := &settings{
 		hostID:           os.Getenv("PGEDGE_HOST_ID"),
 		dataDir:          os.Getenv("PGEDGE_DATA_DIR"),
+		systemd:          os.Getenv("PGEDGE_ORCHESTRATOR") == "systemd",
 		httpBind:         environment("PGEDGE_HTTP__BIND_ADDR", "0.0.0.0"),
 		serverLogLevel:   environment("PGEDGE_ETCD_SERVER__LOG_LEVEL", "fatal"),
 		caCert:           os.Getenv("PGEDGE_HTTP__CA_CERT"),

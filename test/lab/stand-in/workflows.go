@@ -90,7 +90,7 @@ func (a *app) submit(ctx context.Context, flow workflow) error {
 func (a *app) work(ctx context.Context) {
 	var running sync.Map
 	queues := []string{a.settings.hostID}
-	if a.docker.Swarm.ControlAvailable {
+	if a.settings.systemd || a.docker.Swarm.ControlAvailable {
 		queues = append(queues, managerQueue)
 	}
 	wait := resumePause
