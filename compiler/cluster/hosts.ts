@@ -13,7 +13,7 @@ type Frozen<T> = { readonly [Key in keyof T]: Frozen<T[Key]> };
  */
 export const line = z.string().regex(/^[^\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]*$/u);
 /** An address, a Swarm service, a stack, an account: one word for bash. */
-export const word = line.regex(/^[A-Za-z0-9_.:-]+$/u);
+export const word = line.regex(/^[A-Za-z0-9_.:@-]+$/u);
 /** A host id, a cluster name, a plan name. */
 export const id = line.regex(/^[a-z0-9][a-z0-9-]*$/u);
 /** An absolute path on a host. */
@@ -40,7 +40,7 @@ export const resolvedHost = z.strictObject({
   mode: hostMode,
   dataDirectory: absolutePath,
   ports: hostPorts,
-  /** Swarm service name; `<stack>_<id>` unless the inventory says otherwise. */
+  /** The Swarm service (`<stack>_<id>` by default) or the systemd unit. */
   service: word,
   /** 32 lower-case hex digits of /etc/machine-id, or null: the guard then goes by addresses. */
   machineId: word.nullable(),

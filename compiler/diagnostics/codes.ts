@@ -91,6 +91,15 @@ export const codes = {
     'nested too deeply',
     'An inventory has only a few levels. A file with dozens of open brackets is not an inventory, so it is not read any further.',
   ),
+  INV015: error(
+    'invalid backup recipient',
+    'Each entry of before.recipients is a public key: an age key (age1...), or an ssh-ed25519 or ssh-rsa line. Keys are validated at compile time, because a mistyped one would make every encrypted backup fail.',
+    'Never put a private key in the inventory: the file is copied to every host.',
+  ),
+  INV016: error(
+    'invalid proxy URL',
+    'before.proxy is an http, https or socks5 URL with a host and an optional port. It must not contain credentials, because it is written into the scripts.',
+  ),
   INV020: error(
     'duplicate host id',
     'The Control Plane and the scripts identify a host by its id. Two hosts with the same id are usually one host that was pasted twice.',
@@ -220,6 +229,15 @@ export const codes = {
   INV056: error(
     'path of a file is a directory',
     'A snapshot, a stack file, a socket, a certificate and a key are files. This path is a data directory or a directory of the system, or another path of the inventory is in it. The scripts would stop during the recovery. Add the name of the file.',
+  ),
+  INV057: error(
+    'setting belongs to the other orchestrator',
+    '"swarm" and the "service" of a host apply only to Docker Swarm, and "systemd" applies only to systemd. The setting would be ignored, which usually means that "orchestrator" is wrong or missing. It defaults to "swarm".',
+  ),
+  INV058: warning(
+    'off-host backups are not encrypted',
+    'A backup contains the cluster CA key and the credentials stored in etcd. Anyone who can read the rsync or rclone destination can impersonate a host.',
+    'Create a key with "age-keygen -o KEYFILE", add its public key to before.recipients, and store KEYFILE outside the cluster.',
   ),
   INV060: error(
     'the file is not an inventory',

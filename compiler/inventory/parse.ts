@@ -24,18 +24,23 @@ import {
   readJson,
 } from './json.ts';
 import { getPlaceholderHint } from './placeholder.ts';
-import { checkInventoryRules, type Draft, type DraftHost, markHostsLost } from './rules.ts';
+import { checkInventoryRules } from './rules/all.ts';
+import { type Draft, type DraftHost, markHostsLost } from './rules/draft.ts';
 import {
   apiObject,
+  beforeObject,
+  defaultDataDirectory,
   hostObject,
   type Inventory,
   type InventoryText,
   inventoryObject,
+  orchestratorField,
   portsObject,
   recoveryObject,
   serviceName,
   snapshotObject,
   swarmObject,
+  systemdObject,
 } from './schema.ts';
 
 /** `diagnostics` holds only warnings if ok, and at least one error if not. */
@@ -63,10 +68,13 @@ export function parseInventory(
   lost: readonly string[] = [],
   irrelevant: ReadonlySet<Code> = new Set(),
 ): ParseResult {
+  const secret = checkForPrivateKey(text, file);
+  if (secret !== null) return { ok: false, diagnostics: [secret] };
   const reading = readJson(text, file);
   const other = reading.broken ? detectTextType(text, file) : detectJsonType(reading.value, file);
   if (other !== null) return { ok: false, diagnostics: [wrongFile(other, file)] };
   if (reading.broken) return { ok: false, diagnostics: sortDiagnostics(reading.diagnostics) };
+  applySystemdDefaults(reading.value);
   let checked = inventoryObject.safeParse(reading.value);
   if (!checked.success && unquoteNumbers(reading.value, checked.error.issues)) {
     checked = inventoryObject.safeParse(reading.value);
@@ -87,6 +95,28 @@ export function parseInventory(
   return { ok: true, inventory, locate: reading.locate, diagnostics };
 }
 
+/** Reported alone and without a position, so that no source excerpt can print the key. */
+function checkForPrivateKey(text: string, file: string): Diagnostic | null {
+  const offset = text.search(/AGE-SECRET-KEY-(PQ-)?1|-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----/iu);
+  if (offset < 0) return null;
+  return createDiagnostic('INV015', file, {
+    what: `line ${text.slice(0, offset).split('\n').length} contains a private key`,
+    why: 'The inventory is copied into the bundle, and from there to every host.',
+    remedy: 'Remove the key. "age-keygen -y KEYFILE" prints the public key for before.recipients.',
+  });
+}
+
+/** A schema default cannot depend on another field, so this one is filled in beforehand. */
+function applySystemdDefaults(value: unknown): void {
+  const { orchestrator, hosts } = asRecord(value);
+  if (orchestrator !== 'systemd' || !Array.isArray(hosts)) return;
+  for (const host of hosts) {
+    if (isObject(host) && host.dataDirectory === undefined) {
+      Object.assign(host, { dataDirectory: defaultDataDirectory.systemd });
+    }
+  }
+}
+
 function wrongFile({ what, command }: DetectedFileType, file: string): Diagnostic {
   return createDiagnostic('INV060', [file, { line: 1, column: 1 }], {
     what: `this is ${what}, not an inventory`,
@@ -97,7 +127,7 @@ function wrongFile({ what, command }: DetectedFileType, file: string): Diagnosti
 
 /** Fills in what depends on other fields, and sorts the hosts. */
 function resolve(text: InventoryText, lost: readonly string[], isKept: boolean): Inventory {
-  const { cluster, notes, swarm, api, before, recovery } = text;
+  const { cluster, notes, orchestrator, swarm, systemd, api, before, recovery } = text;
   const hosts = markHostsLost(text.hosts, lost).map(
     (host): Host => ({
       id: host.id,
@@ -105,7 +135,7 @@ function resolve(text: InventoryText, lost: readonly string[], isKept: boolean):
       mode: host.mode,
       dataDirectory: host.dataDirectory,
       ports: host.ports,
-      service: serviceName(swarm.stack, host),
+      service: orchestrator === 'systemd' ? systemd.unit : serviceName(swarm.stack, host),
       machineId: host.machineId,
       state: isKept ? null : host.state,
       notes: host.notes,
@@ -115,7 +145,9 @@ function resolve(text: InventoryText, lost: readonly string[], isKept: boolean):
   return {
     cluster,
     notes,
+    orchestrator,
     swarm,
+    systemd,
     api,
     before,
     hosts: hosts.sort(compareHosts),
@@ -136,16 +168,13 @@ function firstAndRest(addresses: readonly string[]): Host['addresses'] {
 
 // ---- Input of the rules ----------------------------------------------------------------------
 
-function wholeDraft(
-  { hosts, swarm, recovery, api }: InventoryText,
-  lost: readonly string[],
-): Draft {
-  return { hosts: hosts.map((host, index) => ({ ...host, index })), swarm, recovery, api, lost };
+function wholeDraft({ hosts, ...settings }: InventoryText, lost: readonly string[]): Draft {
+  return { hosts: hosts.map((host, index) => ({ ...host, index })), ...settings, lost };
 }
 
 /** Every field that is valid on its own, whatever is wrong in the others. */
 function soundParts(value: unknown, lost: readonly string[]): Draft {
-  const { hosts, swarm, recovery, api } = asRecord(value);
+  const { hosts, orchestrator, swarm, systemd, before, recovery, api } = asRecord(value);
   const { snapshot } = asRecord(recovery);
   return {
     hosts: (Array.isArray(hosts) ? hosts : []).map((host: unknown, index): DraftHost => {
@@ -153,6 +182,9 @@ function soundParts(value: unknown, lost: readonly string[]): Draft {
       const sound = soundFields(hostObject.shape, host);
       return { ...sound, ports: soundFields(portsObject.unwrap().shape, ports), index };
     }),
+    orchestrator: orchestratorField.safeParse(orchestrator).data ?? null,
+    systemd: soundFields(systemdObject.unwrap().shape, systemd),
+    before: soundFields(beforeObject.unwrap().shape, before),
     swarm: soundFields(swarmObject.unwrap().shape, swarm),
     recovery: {
       ...soundFields(recoveryObject.unwrap().shape, recovery),
@@ -230,6 +262,16 @@ function fieldProblems(issue: Issue, reading: Reading, file: string): readonly D
     case 'custom': {
       const code: unknown = issue.params?.code;
       if (typeof code !== 'string' || !isCode(code)) break;
+      if (code === 'INV016') {
+        // The URL may hold a password, so neither the value nor its line is shown.
+        return [
+          createDiagnostic(code, file, {
+            what: `${label} is not a supported proxy URL`,
+            why: `It must be ${issue.message}.`,
+            remedy: 'Use the form http://HOST:PORT.',
+          }),
+        ];
+      }
       return [
         say(code, {
           what: `${label} is ${show(value)}`,
@@ -380,6 +422,7 @@ const malformedRemedies: Partial<Readonly<Record<Code, string>>> = {
   INV009: 'Use an address of this host. Put ports into "ports".',
   INV010: 'Use the absolute path that "realpath" prints on the host.',
   INV011: 'Copy it from the output of sha256sum, or from /etc/machine-id.',
+  INV015: 'Copy the output of "age-keygen -y KEYFILE", or the line in an SSH .pub file.',
 };
 
 const missingRemedies: Readonly<Record<string, string>> = {

@@ -2,10 +2,10 @@
 
 // No control, format (bidirectional overrides), surrogate, ignorable or line-separator characters, and
 // of the spaces only the ordinary one: bash must get exactly what a reviewer sees in the script.
-const unseen =
+const invisible =
   '\\p{Cc}\\p{Cf}\\p{Cs}\\p{Zl}\\p{Zp}\\p{Default_Ignorable_Code_Point}' +
   '\\u00a0\\u1680\\u2000-\\u200a\\u202f\\u205f\\u2800\\u3000';
-const component = (but = '') => `(\\/(?!\\.{1,2}(\\/|$))[^\\/${but}${unseen}]+)`;
+const component = (but = '') => `(\\/(?!\\.{1,2}(\\/|$))[^\\/${but}${invisible}]+)`;
 
 /** An absolute path; one of at least two components; one that can stand in PATH. */
 export const absolutePath = new RegExp(`^${component()}+$`, 'u');
@@ -19,7 +19,7 @@ const longestComponent = 255;
 const longestSocket = 107;
 
 /** Whether a path fits into the limits of Linux, with the names that scripts append. */
-export function fits(path: string): boolean {
+export function fitsPathLimits(path: string): boolean {
   return (
     Buffer.byteLength(path) <= longestPath &&
     path.split('/').every((part) => Buffer.byteLength(part) <= longestComponent)
@@ -35,7 +35,7 @@ export function fitsSocket(path: string): boolean {
 const virtual = ['/dev', '/proc', '/sys'];
 
 /** Directories of the system with everything in them: programs, settings, and what a restart removes. */
-const entirely = [
+const systemTrees = [
   ...virtual,
   ...directories('/', 'bin boot etc lib lib32 lib64 run sbin'),
   ...directories('/usr/', 'bin lib lib32 lib64 libexec sbin share src'),
@@ -44,7 +44,7 @@ const entirely = [
 
 /** Directories of the system. Data is in a directory of its own. */
 const system = [
-  ...entirely,
+  ...systemTrees,
   ...directories('/', 'home media mnt opt root srv tmp usr var'),
   ...directories(
     '/',
@@ -61,17 +61,19 @@ function directories(folder: string, names: string): readonly string[] {
 }
 
 /** The directory of the system that a path is, or contains; or null. */
-export function systemAt(path: string): string | null {
+export function findSystemDirectoryWithin(path: string): string | null {
   return system.find((each) => isInside(each, path)) ?? null;
 }
 
 /** The same, or the directory of the system that a path is in, if no data belongs there. */
-export function systemDirectory(path: string): string | null {
-  return systemAt(path) ?? entirely.find((each) => isInside(path, each)) ?? null;
+export function findSystemDirectory(path: string): string | null {
+  return (
+    findSystemDirectoryWithin(path) ?? systemTrees.find((each) => isInside(path, each)) ?? null
+  );
 }
 
 /** `/dev`, `/proc` or `/sys`, if the path is there. */
-export function virtualDirectory(path: string): string | null {
+export function findVirtualFilesystem(path: string): string | null {
   return virtual.find((each) => isInside(path, each)) ?? null;
 }
 
@@ -81,10 +83,10 @@ export function isInside(path: string, directory: string): boolean {
 }
 
 /** The directories above a path, the nearest first, without the root. */
-export function above(path: string): readonly string[] {
+export function listAncestors(path: string): readonly string[] {
   const parts = path.split('/').slice(1, -1);
   return parts.map((_, index) => `/${parts.slice(0, parts.length - index).join('/')}`);
 }
 
 /** What a script renames in a data directory before its host comes back. */
-export const setAside = ['etcd', 'certificates'] as const;
+export const renamedDirectories = ['etcd', 'certificates'] as const;

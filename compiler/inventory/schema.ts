@@ -5,10 +5,14 @@ import { type Host, hostMode, hostState, type ValueOf } from '../cluster/hosts.t
 import type { Code } from '../diagnostics/codes.ts';
 import { escapeControls } from '../util/characters.ts';
 import { canonicalAddress, parseLegacyAddress } from './address.ts';
-import { absolutePath, deepPath, fits, fitsSocket, searchPath } from './path.ts';
+import { absolutePath, deepPath, fitsPathLimits, fitsSocket, searchPath } from './path.ts';
+import { isAgeRecipient, recipientPattern } from './recipient.ts';
 
 /** A checked inventory: defaults filled, hosts in the order of compareHosts, deeply readonly. */
-export type Inventory = Pick<Text, 'cluster' | 'notes' | 'swarm' | 'api' | 'before'> & {
+export type Inventory = Pick<
+  Text,
+  'cluster' | 'notes' | 'orchestrator' | 'swarm' | 'systemd' | 'api' | 'before'
+> & {
   readonly hosts: readonly Host[];
   /** A null revision bump is the text's "none". */
   readonly recovery: Omit<Text['recovery'], 'revisionBump' | 'because'> & {
@@ -22,10 +26,17 @@ type Text = ValueOf<typeof inventoryObject>;
 const name = /^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$/u;
 const hostId = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/u;
 const swarmName = /^[A-Za-z0-9]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?$/u;
+const unitName = /^[A-Za-z0-9][A-Za-z0-9_.@-]{0,246}\.service$/u;
 const account = /^([a-z_][a-z0-9_-]{0,30}|[0-9]{1,10})$/u;
 const hex32 = /^[0-9a-f]{32}$/u;
 const hex64 = /^[0-9a-f]{64}$/u;
 const addressLetters = /^[0-9A-Za-z.:-]{1,253}$/u;
+
+/** Where each orchestrator's installation keeps its data unless configured otherwise. */
+export const defaultDataDirectory = {
+  swarm: '/data/pgedge/control-plane',
+  systemd: '/var/lib/pgedge-control-plane',
+} as const;
 
 interface Field {
   readonly description: string;
@@ -68,7 +79,7 @@ function pathRule(pattern: RegExp, words = pathWords): (value: string) => string
 }
 
 function isPath(pattern: RegExp): (value: string) => boolean {
-  return (value) => value.length <= 1024 && pattern.test(value) && fits(value);
+  return (value) => value.length <= 1024 && pattern.test(value) && fitsPathLimits(value);
 }
 
 function path(field: Field) {
@@ -191,19 +202,20 @@ export const hostObject = strict({
     pathRule(deepPath, `${pathWords}, with at least two components`),
     deepPath,
     {
-      description: 'PGEDGE_DATA_DIR on the host: contains etcd/, certificates/, instances/.',
+      description: `Control Plane data directory, which holds etcd/ and certificates/. With systemd the default is ${defaultDataDirectory.systemd}.`,
       examples: ['/data/pgedge/control-plane'],
     },
     isPath(deepPath),
-  ).default('/data/pgedge/control-plane'),
+  ).default(defaultDataDirectory.swarm),
   ports: portsObject,
   service: orNull(
     text(
       'INV008',
       '1 to 63 letters, digits, hyphens and underscores, no hyphen or underscore first or last',
-      swarmName,
+      new RegExp(`${swarmName.source}|${unitName.source}`, 'u'),
       {
-        description: 'Swarm service of the Control Plane on this host. null: <stack>_<id>.',
+        description:
+          'Swarm service that runs the Control Plane on this host. Defaults to <stack>_<id>. With systemd, set systemd.unit instead.',
         examples: ['control-plane_host-1'],
       },
     ),
@@ -291,6 +303,30 @@ export const swarmObject = strict({
   .meta({
     description: 'The Docker Swarm stack that runs the Control Plane.',
     examples: [{ stack: 'control-plane', stackFile: '/root/control-plane.yaml' }],
+  });
+
+export const orchestratorField = z
+  .enum(['swarm', 'systemd'])
+  .default('swarm')
+  .meta({
+    description: 'What runs the Control Plane: Docker Swarm, or a systemd unit on each host.',
+    examples: ['systemd'],
+  });
+
+export const systemdObject = strict({
+  unit: text('INV008', 'a systemd unit name that ends in .service', unitName, {
+    description: 'Unit that runs the Control Plane on every host.',
+    examples: ['pgedge-control-plane.service'],
+  }).default('pgedge-control-plane.service'),
+  configFile: path({
+    description: 'Control Plane configuration file on every host.',
+    examples: ['/etc/pgedge-control-plane/config.json'],
+  }).default('/etc/pgedge-control-plane/config.json'),
+})
+  .prefault({})
+  .meta({
+    description: 'Settings for the systemd orchestrator.',
+    examples: [{ unit: 'pgedge-control-plane.service' }],
   });
 
 const accountName = (what: string, example: string) =>
@@ -462,8 +498,14 @@ const target = (what: string, example: string) =>
     ),
   );
 
+const exampleRecipient = 'age14cvmqn97s68nd3j6k2fyg9sle96n7g366rg0cqpkt8jvq5u8v52q45stnf';
+
 /** What a timer does before an incident, in the text. */
 export const beforeObject = strict({
+  schedule: z
+    .enum(['daily', 'hourly'])
+    .default('daily')
+    .meta({ description: 'How often the timer takes a backup.', examples: ['hourly'] }),
   hour: integer('Hour of the day in which the timer saves a snapshot, by the clock of the host.', {
     min: 0,
     max: 23,
@@ -487,6 +529,44 @@ export const beforeObject = strict({
     'backup@backup.example.com:acme/',
   ),
   rclone: target('The same for rclone: a remote of its configuration, with a path.', 's3:acme'),
+  proxy: orNull(
+    text(
+      'INV016',
+      'an http, https or socks5 URL without credentials or a path',
+      /^(https?|socks5):\/\/([A-Za-z0-9][A-Za-z0-9.-]{0,252}|\[[0-9A-Fa-f:.]{2,45}\])(:[0-9]{1,5})?\/?$/u,
+      {
+        description: 'Proxy through which rclone reaches its remote.',
+        examples: ['http://proxy.example.com:3128'],
+      },
+    ),
+  ),
+  recipients: z
+    .array(
+      text(
+        'INV015',
+        'an age public key (age1...) with a valid checksum, or an ssh-ed25519 or ssh-rsa public key',
+        recipientPattern,
+        { description: 'An age or SSH public key.', examples: [exampleRecipient] },
+        isAgeRecipient,
+      ),
+    )
+    .max(32)
+    .default([])
+    .meta({
+      description:
+        'Public keys (age or SSH) to encrypt backups to. Any one matching private key decrypts them.',
+      examples: [[exampleRecipient]],
+    }),
+  files: z
+    .array(
+      path({ description: 'A file on the server hosts.', examples: ['/root/control-plane.env'] }),
+    )
+    .max(64)
+    .default([])
+    .meta({
+      description: 'Additional files to include in every backup, such as an env_file of the stack.',
+      examples: [['/root/control-plane.env']],
+    }),
 })
   .prefault({})
   .meta({
@@ -514,7 +594,9 @@ export const inventoryObject = strict({
     },
   ),
   notes,
+  orchestrator: orchestratorField,
   swarm: swarmObject,
+  systemd: systemdObject,
   api: apiObject,
   hosts: z
     .array(hostObject)

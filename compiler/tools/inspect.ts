@@ -9,12 +9,12 @@ import { readElf } from './elf.ts';
 import {
   type Architecture,
   type BundledTool,
+  etcdTools,
   type ToolFile,
   type ToolName,
-  toolNames,
   toolPath,
 } from './tool.ts';
-import { isUsable, versionOf } from './version.ts';
+import { describeSupportedVersions, isUsable, versionOf } from './version.ts';
 
 /** A tool and where it was found. */
 export interface FoundTool extends BundledTool {
@@ -36,7 +36,7 @@ const deepest = 4;
 const mostEntries = 10_000;
 
 /** `etcdctl`, and jq as it is released: `jq-linux-amd64`, `jq-linux64`. */
-const nameForm = /^(etcd|etcdctl|etcdutl|jq)(?:-linux-?(?:amd64|x86_64|64|arm64|aarch64))?$/u;
+const nameForm = /^(etcd|etcdctl|etcdutl|jq|age)(?:-linux-?(?:amd64|x86_64|64|arm64|aarch64))?$/u;
 
 /** Finds and checks the tools in a directory. Links are not followed; other files are left alone. */
 export function inspectTools(directory: string): Inspected {
@@ -153,7 +153,7 @@ function inspect(
     };
   }
   if (!isUsable(name, found.version)) {
-    const wanted = name === 'jq' ? '1.6 or newer' : '3.6';
+    const wanted = describeSupportedVersions(name);
     const what = `${name} is ${found.version}, and ${wanted} is needed`;
     return { diagnostics: [problem('TOOL006', file, what)] };
   }
@@ -177,15 +177,16 @@ function ambiguous(found: readonly FoundTool[]): readonly Diagnostic[] {
 
 /** The etcd tools come together for each architecture. */
 function incomplete(directory: string, found: readonly FoundTool[]): readonly Diagnostic[] {
-  const needed = toolNames.filter((name) => name !== 'jq');
   const present = [...new Set(found.map(({ architecture }) => architecture))];
   if (present.length === 0) {
-    return [problem('TOOL002', directory, `there is no ${needed.join(', no ')} in ${directory}`)];
+    return [
+      problem('TOOL002', directory, `there is no ${etcdTools.join(', no ')} in ${directory}`),
+    ];
   }
   const has = (architecture: Architecture, name: ToolName) =>
     found.some((tool) => tool.architecture === architecture && tool.name === name);
   return present.flatMap((architecture) => {
-    const missing = needed.filter((name) => !has(architecture, name));
+    const missing = etcdTools.filter((name) => !has(architecture, name));
     if (missing.length === 0) return [];
     const what = `for ${architecture}, ${missing.join(', ')} is missing in ${directory}`;
     return [problem('TOOL002', directory, what)];

@@ -3,8 +3,9 @@
 import * as z from 'zod';
 import { line, type ValueOf } from '../cluster/hosts.ts';
 
-/** The tools that a bundle can carry. jq is optional, the others come together. */
-export const toolNames = ['etcd', 'etcdctl', 'etcdutl', 'jq'] as const;
+/** Bundled together or not at all. */
+export const etcdTools = ['etcd', 'etcdctl', 'etcdutl'] as const;
+export const toolNames = [...etcdTools, 'jq', 'age'] as const;
 export type ToolName = (typeof toolNames)[number];
 
 /** The architectures of the Control Plane, in the words of the etcd releases. */

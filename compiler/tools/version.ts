@@ -23,7 +23,17 @@ const questions: Readonly<
   etcd: { argument: '--version', answer: /^etcd Version: (\d+\.\d+\.\d+)/mu },
   etcdctl: { argument: 'version', answer: /^etcdctl version: (\d+\.\d+\.\d+)/mu },
   etcdutl: { argument: 'version', answer: /^etcdutl version: (\d+\.\d+\.\d+)/mu },
+  age: { argument: '--version', answer: /^v?(\d+\.\d+\.\d+)/mu },
   jq: { argument: '--version', answer: /^jq-(\d+(?:\.\d+)+)/mu },
+};
+
+const etcdModule = /\tgo\.etcd\.io\/etcd\/api\/v3\tv(\d+\.\d+\.\d+)[\t\n]/gu;
+const embeddedVersions: Readonly<Record<ToolName, RegExp>> = {
+  etcd: etcdModule,
+  etcdctl: etcdModule,
+  etcdutl: etcdModule,
+  jq: /\0(?:jq-)?(1\.\d{1,2}(?:\.\d{1,2})?)(?=\0)/gu,
+  age: /(?:mod\tfilippo\.io\/age\t|main\.Version=)v?(\d+\.\d+\.\d+)/gu,
 };
 
 /** The version of a tool, or why it cannot be found out. */
@@ -77,10 +87,7 @@ function run(name: ToolName, bytes: Buffer): FoundVersion | string {
  */
 export function searched(name: ToolName, bytes: Buffer): string | null {
   const text = bytes.toString('latin1');
-  const form =
-    name === 'jq'
-      ? /\0(?:jq-)?(1\.\d{1,2}(?:\.\d{1,2})?)(?=\0)/gu
-      : /\tgo\.etcd\.io\/etcd\/api\/v3\tv(\d+\.\d+\.\d+)[\t\n]/gu;
+  const form = embeddedVersions[name];
   const found = new Set([...text.matchAll(form)].map(([, version = '']) => version));
   return found.size === 1 ? ([...found][0] ?? null) : null;
 }
@@ -88,6 +95,12 @@ export function searched(name: ToolName, bytes: Buffer): string | null {
 /** Whether a version of a tool can be used: etcd's tools 3.6, jq 1.6 or newer. */
 export function isUsable(name: ToolName, version: string): boolean {
   const [major = 0, minor = 0] = version.split('.').map(Number);
+  if (name === 'age') return major >= 1;
   if (name !== 'jq') return major === 3 && minor === 6;
   return major > 1 || (major === 1 && minor >= 6);
+}
+
+export function describeSupportedVersions(name: ToolName): string {
+  if (name === 'age') return '1.0 or newer';
+  return name === 'jq' ? '1.6 or newer' : '3.6';
 }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { HostState } from '../../../compiler/cluster/hosts.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
-import { markHostsLost } from '../../../compiler/inventory/rules.ts';
+import { markHostsLost } from '../../../compiler/inventory/rules/draft.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

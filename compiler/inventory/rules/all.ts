@@ -1,0 +1,30 @@
+import { createDiagnostic, type Diagnostic } from '../../diagnostics/diagnostic.ts';
+import type { Locate } from '../json.ts';
+import { type Draft, markHostsLost, type Reporter } from './draft.ts';
+import { identityRules } from './identity.ts';
+import { networkRules } from './network.ts';
+import { orchestratorRules } from './orchestrator.ts';
+import { pathRules } from './paths.ts';
+import { quorumRules } from './quorum.ts';
+import { snapshotRules } from './snapshot.ts';
+
+const rules = [
+  ...identityRules,
+  ...networkRules,
+  ...orchestratorRules,
+  ...pathRules,
+  ...quorumRules,
+  ...snapshotRules,
+];
+
+/** All problems that concern several fields, unordered. Linear in the number of hosts. */
+export function checkInventoryRules(
+  draft: Draft,
+  file: string,
+  locate: Locate,
+): readonly Diagnostic[] {
+  const report: Reporter = (code, path, words) =>
+    createDiagnostic(code, [file, path && locate(path)], words);
+  const known = { ...draft, hosts: markHostsLost(draft.hosts, draft.lost) };
+  return rules.flatMap((rule) => rule(known, report));
+}

@@ -1,0 +1,113 @@
+// The partly valid inventory that rules inspect, and the queries they share.
+
+import type { Host } from '../../cluster/hosts.ts';
+import { chooseRecoveryHost, hasHostStates, type Voter } from '../../cluster/quorum.ts';
+import type { Code } from '../../diagnostics/codes.ts';
+import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
+import { canonicalAddress } from '../address.ts';
+import type { Path } from '../json.ts';
+import type { HostText, InventoryText } from '../schema.ts';
+/** A host. A field is missing if its own value is invalid. */
+export interface DraftHost extends Partial<Omit<HostText, 'ports'>> {
+  /** Its index in the text. */
+  readonly index: number;
+  readonly ports?: Partial<HostText['ports']>;
+}
+
+/** The valid parts of an inventory text. Rules ignore what is missing, because it was invalid. */
+export interface Draft {
+  readonly hosts: readonly DraftHost[];
+  readonly orchestrator: InventoryText['orchestrator'] | null;
+  readonly systemd: Partial<InventoryText['systemd']>;
+  readonly before: Partial<InventoryText['before']>;
+  readonly swarm: Partial<InventoryText['swarm']>;
+  readonly recovery: Partial<Omit<InventoryText['recovery'], 'snapshot'>> & {
+    readonly snapshot?: Partial<InventoryText['recovery']['snapshot']>;
+  };
+  /** Null if it is invalid. */
+  readonly api: InventoryText['api'] | null;
+  /** Ids given by --lost. */
+  readonly lost: readonly string[];
+}
+
+type Message = Pick<Diagnostic, 'what' | 'why' | 'remedy'>;
+export type Reporter = (code: Code, path: Path | null, words: Message) => Diagnostic;
+export type Rule = (draft: Draft, report: Reporter) => readonly Diagnostic[];
+
+/**
+ * Applies `--lost`: these hosts become `lost`, unless their state is already more precise. If any host
+ * has a state then, hosts without a state are alive.
+ */
+export function markHostsLost<H extends Partial<Pick<Host, 'id' | 'state'>>>(
+  hosts: readonly H[],
+  lost: readonly string[],
+): readonly H[] {
+  const ids = new Set(lost);
+  const declared = hosts.map((host) => {
+    if (host.id === undefined || !ids.has(host.id)) return host;
+    return host.state === null || host.state === 'alive' ? { ...host, state: 'lost' } : host;
+  });
+  if (declared.every(({ state }) => (state ?? null) === null)) return declared;
+  return declared.map((host) => (host.state === null ? { ...host, state: 'alive' } : host));
+}
+
+/** Each host with the same key as an earlier one, with the first of them. */
+export function findDuplicates(
+  hosts: readonly DraftHost[],
+  keyOf: (host: DraftHost) => string | undefined,
+): readonly { readonly host: DraftHost; readonly first: DraftHost; readonly key: string }[] {
+  const firsts = new Map<string, DraftHost>();
+  return hosts.flatMap((host) => {
+    const key = keyOf(host);
+    if (key === undefined) return [];
+    const first = firsts.get(key);
+    if (first === undefined) firsts.set(key, host);
+    return first === undefined ? [] : [{ host, first, key }];
+  });
+}
+
+/** The hosts for the quorum; null unless id, mode and state of all hosts are valid. */
+export function listVoters(draft: Draft): readonly Voter[] | null {
+  const voters = draft.hosts.flatMap(({ id, mode, state }): readonly Voter[] =>
+    id === undefined || mode === undefined || state === undefined ? [] : [{ id, mode, state }],
+  );
+  return voters.length === draft.hosts.length ? voters : null;
+}
+
+function mayHaveHostStates(draft: Draft): boolean {
+  const voters = listVoters(draft);
+  return voters === null || hasHostStates({ hosts: voters });
+}
+
+/** The recovery host: as named or, if losses are declared, as chosen; null if it is not known. */
+export function findRecoveryHost(draft: Draft): DraftHost | null {
+  const named = draft.recovery.host;
+  if (named === undefined) return null;
+  const voters = listVoters(draft);
+  if (named === null && (voters === null || !hasHostStates({ hosts: voters }))) return null;
+  const id = named ?? chooseRecoveryHost({ hosts: voters ?? [], recovery: { host: null } })?.host;
+  return draft.hosts.find((host) => host.id !== undefined && host.id === id) ?? null;
+}
+
+/** The recovery host, or before an incident every host that may become it. */
+export function listPossibleRecoveryHosts(draft: Draft): readonly DraftHost[] {
+  const chosen = findRecoveryHost(draft);
+  if (chosen !== null) return [chosen];
+  const open = draft.recovery.host === null && !mayHaveHostStates(draft);
+  return open ? draft.hosts.filter(({ mode }) => mode === 'server') : [];
+}
+
+/** The ids to choose from. No guess: a wrong one would cost a host. */
+export function listHostIds({ hosts }: Draft): string {
+  const ids = hosts.flatMap(({ id }) => id ?? []);
+  const more = ids.length > 12 ? ` and ${ids.length - 12} more` : '';
+  return `${ids.slice(0, 12).join(', ')}${more}`;
+}
+
+export function normalizeAddress(address: string): string {
+  return canonicalAddress(address) ?? address;
+}
+
+export function hostLabel({ id, index }: DraftHost): string {
+  return id ?? `hosts[${index}]`;
+}

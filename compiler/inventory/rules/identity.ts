@@ -1,0 +1,72 @@
+// Rules for host ids and machine ids.
+
+import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
+import {
+  type Draft,
+  findDuplicates,
+  hostLabel,
+  listHostIds,
+  normalizeAddress,
+  type Reporter,
+  type Rule,
+} from './draft.ts';
+
+export const identityRules: readonly Rule[] = [
+  checkUniqueIds,
+  checkUniqueMachineIds,
+  checkLostOption,
+];
+
+/** Ids are unique. */
+function checkUniqueIds(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  return findDuplicates(draft.hosts, ({ id }) => id).map(({ host, first, key }) =>
+    report('INV020', ['hosts', host.index, 'id'], {
+      what: `hosts[${host.index}] has the same id "${key}" as hosts[${first.index}]`,
+      why: 'Scripts and the Control Plane identify a host only by its id.',
+      remedy: 'Use the PGEDGE_HOST_ID of each host, or remove the duplicate host.',
+    }),
+  );
+}
+
+/** Machine ids are unique, except on hosts that share an address and so a machine. */
+function checkUniqueMachineIds(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  return findDuplicates(draft.hosts, ({ machineId }) => machineId ?? undefined)
+    .filter(({ host, first }) => {
+      const theirs = new Set((first.addresses ?? []).map(normalizeAddress));
+      return !(host.addresses ?? []).some((address) => theirs.has(normalizeAddress(address)));
+    })
+    .map(({ host, first }) =>
+      report('INV024', ['hosts', host.index, 'machineId'], {
+        what: `${hostLabel(host)} has the same machine id as ${hostLabel(first)}`,
+        why: 'Scripts use the machine id to refuse to run on the wrong host.',
+        remedy:
+          'Copy /etc/machine-id from each host. If the hosts have the same id, leave both out.',
+      }),
+    );
+}
+
+/** --lost names hosts of the inventory. */
+function checkLostOption(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const ids = draft.hosts.map(({ id }) => id);
+  // A host with an invalid id may be the one that is meant.
+  if (ids.includes(undefined)) return [];
+  const known = new Set(ids);
+  if (draft.lost.includes('')) {
+    return [
+      report('INV043', null, {
+        what: '--lost names no host',
+        why: 'An empty variable looks like this. No host is declared lost by it.',
+        remedy: 'If hosts are lost, name them: --lost host-2,host-3.',
+      }),
+    ];
+  }
+  return [...new Set(draft.lost)]
+    .filter((id) => !known.has(id))
+    .map((id) =>
+      report('INV042', null, {
+        what: `--lost names "${id}", which is not in "hosts"`,
+        why: 'A plan can only contain hosts of the inventory.',
+        remedy: `Name hosts of the inventory, separated by commas: ${listHostIds(draft)}.`,
+      }),
+    );
+}

@@ -1,0 +1,197 @@
+// Rules for addresses and ports.
+
+import type { Host } from '../../cluster/hosts.ts';
+import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
+import { findAddressProblem } from '../address.ts';
+import type { Path } from '../json.ts';
+import { listAncestors } from '../path.ts';
+import {
+  type Draft,
+  type DraftHost,
+  hostLabel,
+  normalizeAddress,
+  type Reporter,
+  type Rule,
+} from './draft.ts';
+
+export const networkRules: readonly Rule[] = [
+  checkUniqueAddresses,
+  checkDistinctPorts,
+  checkAddressRanges,
+];
+
+type PortRole = keyof Host['ports'];
+
+const portLabels = {
+  api: 'API',
+  etcdClient: 'etcd client',
+  etcdPeer: 'etcd peer',
+} as const satisfies Readonly<Record<PortRole, string>>;
+
+const portRoles = [
+  ['api', portLabels.api],
+  ['etcdClient', portLabels.etcdClient],
+  ['etcdPeer', portLabels.etcdPeer],
+] as const;
+
+/** No duplicate address in a host; hosts that share one differ in all ports and in directory. */
+function checkUniqueAddresses(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const found: Diagnostic[] = [];
+  const machines = new Map<string, Machine>();
+  for (const host of draft.hosts) {
+    const own = new Set<string>();
+    for (const [i, address] of (host.addresses ?? []).entries()) {
+      const path = ['hosts', host.index, 'addresses', i];
+      const key = normalizeAddress(address);
+      if (own.has(key)) {
+        found.push(
+          report('INV021', path, {
+            what: `${hostLabel(host)} has the address ${address} twice`,
+            why: 'Scripts try each address once, in this order.',
+            remedy: 'Remove one of the two.',
+          }),
+        );
+        continue;
+      }
+      own.add(key);
+      const machine = machines.get(key) ?? {
+        first: host,
+        listeners: new Map(),
+        homes: new Map(),
+        around: new Map(),
+      };
+      machines.set(key, machine);
+      if (machine.first !== host)
+        found.push(...checkSharedMachine(machine, host, address, path, report));
+      for (const [role] of portRoles) {
+        const port = host.ports?.[role];
+        if (port !== undefined && !machine.listeners.has(port)) {
+          machine.listeners.set(port, { host, role });
+        }
+      }
+      const directory = host.dataDirectory;
+      if (directory === undefined) continue;
+      if (!machine.homes.has(directory)) machine.homes.set(directory, host);
+      for (const each of listAncestors(directory))
+        if (!machine.around.has(each)) machine.around.set(each, host);
+    }
+  }
+  return found;
+}
+
+/** What the hosts seen so far use at one address. */
+interface Machine {
+  readonly first: DraftHost;
+  readonly listeners: Map<number, { readonly host: DraftHost; readonly role: PortRole }>;
+  readonly homes: Map<string, DraftHost>;
+  /** By the directories above their data directories. */
+  readonly around: Map<string, DraftHost>;
+}
+
+function checkSharedMachine(
+  machine: Machine,
+  host: DraftHost,
+  address: string,
+  path: Path,
+  report: Reporter,
+): readonly Diagnostic[] {
+  const collisions = portRoles.flatMap(([role, words]) => {
+    const listener = machine.listeners.get(host.ports?.[role] ?? 0);
+    return listener === undefined ? [] : [{ role, words, listener }];
+  });
+  const pasted = collisions.find(({ role, listener }) => role === listener.role);
+  if (pasted !== undefined) {
+    return [
+      report('INV021', path, {
+        what: `${hostLabel(host)} has the same address ${address} as ${hostLabel(pasted.listener.host)}`,
+        why: 'Scripts probe, fence and join hosts by address, so they would reach the wrong host.',
+        remedy:
+          'Correct the address. If both run on one machine, give each host its own three ports ' +
+          'and data directory.',
+      }),
+    ];
+  }
+  if (collisions.length > 0) {
+    return collisions.map(({ role, words, listener }) =>
+      report('INV022', ['hosts', host.index, 'ports', role], {
+        what:
+          `${words} port ${host.ports?.[role]} of ${hostLabel(host)} is also the ` +
+          `${portLabels[listener.role]} port of ${hostLabel(listener.host)} on ${address}`,
+        why: 'Two listeners cannot use the same port on one address.',
+        remedy: 'Use six different ports for the six listeners on this address.',
+      }),
+    );
+  }
+  const directory = host.dataDirectory ?? '';
+  const neighbour =
+    [directory, ...listAncestors(directory)].map((each) => machine.homes.get(each)).find(Boolean) ??
+    machine.around.get(directory);
+  return [
+    report('INV023', path, {
+      what: `${hostLabel(host)} and ${hostLabel(machine.first)} share the machine at ${address}`,
+      why: 'They fail together. If both are server hosts, the cluster loses two votes at once.',
+      remedy: 'If they run on one machine, nothing. Otherwise correct the address.',
+    }),
+    ...(neighbour === undefined
+      ? []
+      : [
+          report('INV025', ['hosts', host.index, 'dataDirectory'], {
+            what:
+              directory === neighbour.dataDirectory
+                ? `${hostLabel(host)} and ${hostLabel(neighbour)} share ${directory} at ${address}`
+                : `${directory} of ${hostLabel(host)} and ${neighbour.dataDirectory} of ${hostLabel(neighbour)} lie in each other at ${address}`,
+            why: 'Setting aside the etcd of one host would also set aside that of the other.',
+            remedy: 'Give each host the data directory that its service mounts.',
+          }),
+        ]),
+  ];
+}
+
+/** The three listeners of a host have three ports. */
+function checkDistinctPorts(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  return draft.hosts.flatMap((host) => {
+    const found: Diagnostic[] = [];
+    for (const [i, [role, words]] of portRoles.entries()) {
+      const other = portRoles
+        .slice(0, i)
+        .find(([before]) => samePort(host.ports?.[before], host.ports?.[role]));
+      if (other === undefined) continue;
+      found.push(
+        report('INV022', ['hosts', host.index, 'ports', role], {
+          what: `${words} port ${host.ports?.[role]} of ${hostLabel(host)} is also its ${other[1]} port`,
+          why: 'Two listeners cannot use the same port on one address.',
+          remedy: 'Use three different ports; the defaults are 3000, 2379 and 2380.',
+        }),
+      );
+    }
+    return found;
+  });
+}
+
+/** Each address is that of one machine, as the others see it; in every spelling. */
+function checkAddressRanges(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  return draft.hosts.flatMap((host) =>
+    (host.addresses ?? []).flatMap((address, i) => {
+      const problem = findAddressProblem(normalizeAddress(address));
+      if (problem === null) return [];
+      const { code, kind } = problem;
+      return [
+        report(code, ['hosts', host.index, 'addresses', i], {
+          what: `${hostLabel(host)} has the ${kind} address ${address}`,
+          why:
+            code === 'INV028'
+              ? 'Every machine has such addresses, so another host that uses it reaches itself or nobody.'
+              : 'It does not belong to one machine.',
+          remedy:
+            code === 'INV028'
+              ? 'For a rehearsal on one machine, nothing. Otherwise use the address by which the other hosts reach it.'
+              : 'Use the address by which the other hosts reach it.',
+        }),
+      ];
+    }),
+  );
+}
+
+function samePort(a: number | undefined, b: number | undefined): boolean {
+  return a !== undefined && a === b;
+}

@@ -1,0 +1,144 @@
+// Rules for data directories and other paths on the hosts.
+
+import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
+import type { Path } from '../json.ts';
+import {
+  findSystemDirectory,
+  findSystemDirectoryWithin,
+  findVirtualFilesystem,
+  isInside,
+  renamedDirectories,
+} from '../path.ts';
+import {
+  type Draft,
+  hostLabel,
+  listPossibleRecoveryHosts,
+  type Reporter,
+  type Rule,
+} from './draft.ts';
+
+export const pathRules: readonly Rule[] = [
+  checkDataDirectories,
+  checkPathsOnDisk,
+  checkPathsSurviveRecovery,
+  checkPathsAreFiles,
+];
+
+/** No data directory is one of the system, or contains one. */
+function checkDataDirectories(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  return draft.hosts.flatMap((host) => {
+    const found = findSystemDirectory(host.dataDirectory ?? '/none');
+    const directory = host.dataDirectory;
+    if (found === null || directory === undefined) return [];
+    const how = isInside(directory, found) ? 'is in' : 'contains';
+    return [
+      report('INV051', ['hosts', host.index, 'dataDirectory'], {
+        what: `the data directory ${directory} of ${hostLabel(host)} ${found === directory ? 'is a directory of the system' : `${how} ${found} of the system`}`,
+        why: 'Scripts rename what is in a data directory, and change its owner.',
+        remedy: 'Use the PGEDGE_DATA_DIR of the service, such as /data/pgedge/control-plane.',
+      }),
+    ];
+  });
+}
+
+/** Every path of the inventory but the data directories. */
+function listFilePaths({
+  orchestrator,
+  systemd,
+  before,
+  swarm,
+  recovery,
+  api,
+}: Draft): readonly (readonly [Path, string])[] {
+  const certificates =
+    api?.scheme === 'https'
+      ? (['caCert', 'clientCert', 'clientKey'] as const).map(
+          (key) => [['api', key], api[key]] as const,
+        )
+      : [];
+  const all: readonly (readonly [Path, string | null | undefined])[] = [
+    ...certificates,
+    orchestrator === 'systemd'
+      ? [['systemd', 'configFile'], systemd.configFile]
+      : [['swarm', 'dockerSocket'], swarm.dockerSocket],
+    ...(before.files ?? []).map((file, index) => [['before', 'files', index], file] as const),
+    [['recovery', 'tools', 'directory'], recovery.tools?.directory],
+    ...listRecoveryHostPaths({ swarm, recovery }),
+  ];
+  return all.flatMap(([path, value]) =>
+    typeof value === 'string' ? [[path, value] as const] : [],
+  );
+}
+
+/** Paths on the recovery host alone. */
+function listRecoveryHostPaths({ swarm, recovery }: Pick<Draft, 'swarm' | 'recovery'>) {
+  return [
+    [['swarm', 'stackFile'], swarm.stackFile],
+    [['recovery', 'snapshot', 'path'], recovery.snapshot?.path],
+  ] as const;
+}
+
+/** Files are on a disk. */
+function checkPathsOnDisk(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  return listFilePaths(draft).flatMap(([path, value]) => {
+    const found = findVirtualFilesystem(value);
+    if (found === null) return [];
+    return [
+      report('INV052', path, {
+        what: `${path.join('.')} is ${value}, which is in ${found}`,
+        why: 'A device may never end, and what the kernel shows is gone after a restart.',
+        remedy: 'Copy the file to a disk, and use its path there.',
+      }),
+    ];
+  });
+}
+
+/** What scripts use is not in a directory that they rename. For snapshots in etcd/ see INV040. */
+function checkPathsSurviveRecovery(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const here = new Set(listRecoveryHostPaths(draft).map(([path]) => path.join('.')));
+  const starts = listPossibleRecoveryHosts(draft);
+  return listFilePaths(draft).flatMap(([path, value]) => {
+    const name = path.join('.');
+    const hosts = here.has(name) ? starts : draft.hosts;
+    const parts =
+      name === 'recovery.snapshot.path' ? (['certificates'] as const) : renamedDirectories;
+    for (const host of hosts) {
+      const part = parts.find((each) =>
+        isInside(value, `${host.dataDirectory ?? '/none'}/${each}`),
+      );
+      if (part === undefined) continue;
+      return [
+        report('INV053', path, {
+          what: `${name} is in ${host.dataDirectory}/${part} of ${hostLabel(host)}`,
+          why: 'Scripts set this directory aside, and the file would no longer be at its path.',
+          remedy: 'Copy it to another directory, and use its path there.',
+        }),
+      ];
+    }
+    return [];
+  });
+}
+
+/** What names a file is not a directory: of data, of the system, or one that another path is in. */
+function checkPathsAreFiles(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const here = new Set(listRecoveryHostPaths(draft).map(([path]) => path.join('.')));
+  const all = listFilePaths(draft).map(([path, value]) => ({ path, name: path.join('.'), value }));
+  return all
+    .filter(({ name }) => name !== 'recovery.tools.directory')
+    .flatMap(({ path, name, value }) => {
+      const hosts = here.has(name) ? listPossibleRecoveryHosts(draft) : draft.hosts;
+      const directory = hosts.map((host) => host.dataDirectory ?? '/none');
+      const others = all.map((each) => each.value).filter((each) => each !== value);
+      const inside =
+        [...directory, ...others].find((each) => isInside(each, value)) ??
+        findSystemDirectoryWithin(value);
+      if (inside === null) return [];
+      return [
+        report('INV056', path, {
+          what: `${name} is ${value}, which is a directory${inside === value ? '' : `: ${inside} is in it`}`,
+          why: 'Scripts read a file at this path.',
+          remedy: 'Add the name of the file.',
+        }),
+      ];
+    });
+}

@@ -1,0 +1,157 @@
+import { assessQuorum, chooseRecoveryHost } from '../../cluster/quorum.ts';
+import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
+import type { Path } from '../json.ts';
+import {
+  type Draft,
+  type DraftHost,
+  hostLabel,
+  listHostIds,
+  listVoters,
+  type Reporter,
+  type Rule,
+} from './draft.ts';
+
+export const quorumRules: readonly Rule[] = [checkRecoveryHost, checkServerCount, checkQuorumLost];
+
+/** The recovery host exists, is a server host and is not lost. */
+function checkRecoveryHost(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const id = draft.recovery.host;
+  if (id === undefined || id === null) return [];
+  const path = ['recovery', 'host'];
+  const host = draft.hosts.find((each) => each.id === id);
+  if (host === undefined) {
+    if (draft.hosts.some((each) => each.id === undefined)) return [];
+    return [
+      report('INV030', path, {
+        what: `recovery host "${id}" is not in "hosts"`,
+        why: 'The recovery host must be a server host of this cluster.',
+        remedy: `Name one of the hosts: ${listHostIds(draft)}.`,
+      }),
+    ];
+  }
+  const client = host.mode === 'client' ? [reportClientRecoveryHost(host, path, report)] : [];
+  return [...client, ...checkRecoveryHostState(draft, host, path, report)];
+}
+
+function reportClientRecoveryHost(host: DraftHost, path: Path, report: Reporter): Diagnostic {
+  return report('INV031', path, {
+    what: `recovery host ${hostLabel(host)} is a client host`,
+    why: 'Only a server host runs etcd and has its certificates.',
+    remedy: 'Name a server host, or leave "host" out: plan then chooses one.',
+  });
+}
+
+function checkRecoveryHostState(
+  draft: Draft,
+  host: DraftHost,
+  path: Path,
+  report: Reporter,
+): readonly Diagnostic[] {
+  const state = host.state ?? null;
+  if (state === null || state === 'alive') return [];
+  const alive = draft.hosts.filter(
+    (each) => each.mode === 'server' && each.state === 'alive' && each.id !== undefined,
+  );
+  if (state === 'replaced' && alive.length === 0) return [];
+  const instead =
+    alive.length === 0
+      ? 'No server host is alive: replace one with a new machine and declare it "replaced".'
+      : `Name a host that is alive, such as ${alive[0]?.id}. If ${hostLabel(host)} is back, declare it "alive".`;
+  return [
+    report('INV032', path, {
+      what: `recovery host ${hostLabel(host)} is declared ${state}`,
+      why:
+        state === 'replaced'
+          ? 'A new machine has no data, but a server host that is alive still has its data.'
+          : 'The recovery starts on this host and needs its disk and certificates.',
+      remedy: instead,
+    }),
+  ];
+}
+
+/** There is a server host; if there is only one, a warning. */
+function checkServerCount(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const voters = listVoters(draft);
+  if (voters === null || voters.length === 0) return [];
+  const { servers } = assessQuorum({ hosts: voters });
+  if (servers.length === 0) {
+    return [
+      report('INV033', ['hosts'], {
+        what: 'the inventory has no server host',
+        why: 'Only server hosts count for quorum; without one there is nothing to recover.',
+        remedy:
+          'Set "mode" to the etcd_mode that GET /v1/hosts shows. Swarm managers are usually servers.',
+      }),
+    ];
+  }
+  if (servers.length > 1) return checkClusterSize(servers.length, report);
+  return [
+    report('INV041', ['hosts'], {
+      what: `${servers[0]} is the only server host: N=1, quorum 1`,
+      why: 'If it is lost, the quorum and all data in etcd are lost.',
+      remedy: 'Schedule the snapshot script and keep its files on another machine.',
+    }),
+  ];
+}
+
+/** Worth a word, and no mistake. */
+function checkClusterSize(servers: number, report: Reporter): readonly Diagnostic[] {
+  const quorum = Math.floor(servers / 2) + 1;
+  const spare = servers - quorum;
+  const even =
+    servers % 2 === 0
+      ? [
+          report('INV054', ['hosts'], {
+            what: `${servers} server hosts are an even number: N=${servers}, quorum ${quorum}`,
+            why: `The quorum survives the loss of ${spare}, as with ${servers - 1} server hosts.`,
+            remedy:
+              'Nothing now. For the next host, consider a client host, or one server host more.',
+          }),
+        ]
+      : [];
+  if (servers <= 7) return even;
+  return [
+    ...even,
+    report('INV055', ['hosts'], {
+      what: `${servers} server hosts are more than 7`,
+      why: `Every write waits for ${quorum} of them.`,
+      remedy: 'Nothing now. More hosts can be client hosts.',
+    }),
+  ];
+}
+
+/** If losses are declared: quorum is lost, and there is a server host to restore on. */
+function checkQuorumLost(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const voters = listVoters(draft);
+  if (voters === null) return [];
+  // A misspelled --lost may be the deciding vote.
+  const ids = new Set(voters.map(({ id }) => id));
+  if (draft.lost.some((id) => id !== '' && !ids.has(id))) return [];
+  const quorum = assessQuorum({ hosts: voters });
+  if (quorum.servers.length === 0) return [];
+  if (quorum.verdict === 'kept') {
+    const absent = quorum.lost.length === 0 ? 'the lost hosts' : quorum.lost.join(', ');
+    return [
+      report('INV034', ['hosts'], {
+        what: `by the number of hosts, the quorum is not lost: ${quorum.words}`,
+        why:
+          'Then the API works, and a recovery would discard the writes since the snapshot. So this is ' +
+          'compiled as before an incident, for every possible recovery host.',
+        remedy:
+          `Start ${absent}. A host that still has its disk rejoins automatically. If the API does not ` +
+          'answer, a host that runs may have no vote because it has just joined: run triage.sh on each host.',
+      }),
+    ];
+  }
+  if (draft.recovery.host !== null || quorum.verdict !== 'lost') return [];
+  if (chooseRecoveryHost({ hosts: voters, recovery: { host: null } }) !== null) return [];
+  return [
+    report('INV035', ['hosts'], {
+      what: `no server host is alive or replaced: ${quorum.words}`,
+      why: 'The recovery starts on a server host that is available.',
+      remedy:
+        'Replace one with a new machine (same address, id and data directory) and declare it ' +
+        '"replaced". If a host is back with its disk, declare it "alive".',
+    }),
+  ];
+}

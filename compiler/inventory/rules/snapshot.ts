@@ -1,0 +1,116 @@
+// Rules for the snapshot to restore and for scheduled backups.
+
+import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
+import { isInside } from '../path.ts';
+import {
+  type Draft,
+  findRecoveryHost,
+  hostLabel,
+  listPossibleRecoveryHosts,
+  type Reporter,
+  type Rule,
+} from './draft.ts';
+
+export const snapshotRules: readonly Rule[] = [
+  checkSnapshotSource,
+  checkTotalLoss,
+  checkSnapshotLocation,
+  checkBackupEncryption,
+];
+
+/** The snapshot source fits the path and the SHA-256. */
+function checkSnapshotSource(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const { source, path, sha256 } = draft.recovery.snapshot ?? {};
+  const at = (key: string) => ['recovery', 'snapshot', key];
+  const found: Diagnostic[] = [];
+  if (source !== undefined && path === null && (source === 'saved' || source === 'raw')) {
+    found.push(
+      report('INV037', at('source'), {
+        what: `snapshot source "${source}" has no path`,
+        why: 'This source reads a file on the recovery host.',
+        remedy: 'Set "path" to the absolute path of the file on the recovery host.',
+      }),
+    );
+  }
+  if (source === 'salvage' && typeof path === 'string') {
+    found.push(
+      report('INV038', at('path'), {
+        what: 'snapshot source "salvage" reads no file, but there is a path',
+        why: 'The file would be ignored.',
+        remedy: 'Use source "saved" to restore the file, or "freshest" to compare both.',
+      }),
+    );
+  }
+  if (typeof sha256 === 'string' && path === null) {
+    found.push(
+      report('INV038', at('sha256'), {
+        what: 'there is a SHA-256, but no snapshot path',
+        why: 'The SHA-256 pins the file at this path.',
+        remedy: 'Set the path, or remove the SHA-256.',
+      }),
+    );
+  }
+  return found;
+}
+
+/** A new machine has no data to salvage, and its Swarm is created from the stack file. */
+function checkTotalLoss(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const host = findRecoveryHost(draft);
+  if (host === null || host.state !== 'replaced') return [];
+  // If another is alive, this is the wrong recovery host, which is already reported.
+  if (draft.hosts.some(({ mode, state }) => mode === 'server' && state === 'alive')) return [];
+  const { source, path } = draft.recovery.snapshot ?? {};
+  const found: Diagnostic[] = [];
+  if (source === 'salvage' || (source === 'freshest' && path === null)) {
+    found.push(
+      report('INV036', ['recovery', 'snapshot', 'source'], {
+        what:
+          `snapshot source "${source}"${source === 'freshest' ? ' without a path' : ''}, ` +
+          `but recovery host ${host.id} is a new machine`,
+        why: 'A new machine has no data to salvage.',
+        remedy: 'Copy a saved snapshot to this machine, and set source "saved" and its path.',
+      }),
+    );
+  }
+  if (draft.orchestrator === 'swarm' && draft.swarm.stackFile === null) {
+    found.push(
+      report('INV039', ['swarm'], {
+        what: `recovery host ${host.id} is a new machine, but there is no stack file`,
+        why: 'The Swarm is lost too. A new one is created from the stack file.',
+        remedy: 'Copy the stack file to this machine and set "swarm.stackFile" to its path.',
+      }),
+    );
+  }
+  return found;
+}
+
+/** The snapshot is not in the directory that the restore sets aside. */
+function checkSnapshotLocation(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const path = draft.recovery.snapshot?.path;
+  if (typeof path !== 'string') return [];
+  const host = listPossibleRecoveryHosts(draft).find(
+    ({ dataDirectory }) => dataDirectory && isInside(path, `${dataDirectory}/etcd`),
+  );
+  if (host === undefined) return [];
+  return [
+    report('INV040', ['recovery', 'snapshot', 'path'], {
+      what: `the snapshot is in ${host.dataDirectory}/etcd of ${hostLabel(host)}`,
+      why: 'The restore sets this directory aside first.',
+      remedy:
+        'For the data of the host itself, use source "salvage". Otherwise copy the file to another directory.',
+    }),
+  ];
+}
+
+function checkBackupEncryption({ before }: Draft, report: Reporter): readonly Diagnostic[] {
+  if (before.recipients?.length !== 0) return [];
+  return (['rsync', 'rclone'] as const)
+    .filter((tool) => typeof before[tool] === 'string')
+    .map((tool) =>
+      report('INV058', ['before', tool], {
+        what: `backups are copied to ${before[tool]} unencrypted`,
+        why: 'They contain the cluster CA key and the credentials stored in etcd.',
+        remedy: 'Run "age-keygen -o KEYFILE" and add the public key to before.recipients.',
+      }),
+    );
+}
