@@ -1,7 +1,7 @@
 // Turns machines into a cluster: a real Swarm, one Control Plane service per host, known data.
 
 import { randomBytes } from 'node:crypto';
-import { mkdir, readFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ControlPlane } from './image.ts';
 import {
@@ -33,6 +33,12 @@ export type HostSpec = {
   readonly ports?: Ports;
   /** Role in the Swarm; server hosts are managers unless a scenario says otherwise. */
   readonly swarm?: 'manager' | 'worker';
+  /** The name that etcd peers use instead of the machine's IP address. */
+  readonly hostName?: string;
+  /** A client address behind NAT, which no interface of the machine has. */
+  readonly publicAddress?: string;
+  /** An address in a second network that carries the Swarm's traffic. */
+  readonly swarmAddress?: string;
 };
 
 export type Host = {
@@ -42,6 +48,9 @@ export type Host = {
   readonly dataDirectory: string;
   readonly ports: Ports;
   readonly service: string;
+  /** As in the inventory: the peer address, then the public one, if any. */
+  readonly addresses: readonly [string, ...string[]];
+  readonly swarmAddress: string;
   readonly machine: Machine;
 };
 
@@ -53,7 +62,14 @@ export type Cluster = {
   readonly controlPlane: ControlPlane;
   /** Environment for every Control Plane container (test hooks of the stand-in). */
   readonly environment: Readonly<Record<string, string>>;
+  /** Swarm node ids by host id, as pinned in the owner's stack file. */
+  readonly nodeIds: ReadonlyMap<string, string>;
+  /** Runs after the first boot of each machine, including replacements. */
+  readonly provision: (host: Host) => Promise<void>;
 };
+
+/** Where the owner keeps the stack file on every original host. */
+export const stackFile = '/root/stack.yml';
 
 const standardPorts = { api: 3000, etcdClient: 2379, etcdPeer: 2380 };
 const standardDirectory = '/data/pgedge/control-plane';
@@ -67,11 +83,16 @@ export async function createCluster(
   options: {
     readonly extraManagers?: readonly { readonly name: string; readonly number: number }[];
     readonly environment?: Readonly<Record<string, string>>;
+    readonly provision?: Cluster['provision'];
   } = {},
 ): Promise<Cluster> {
   const defaultRoute = controlPlane.generation === '0.6';
   const hosts: Host[] = [];
   for (const spec of specs) {
+    const machine = await createMachine(network, spec.id, spec.number, defaultRoute, {
+      extraAddresses: spec.swarmAddress === undefined ? [] : [spec.swarmAddress],
+    });
+    const publicAddresses = spec.publicAddress === undefined ? [] : [spec.publicAddress];
     hosts.push({
       id: spec.id,
       mode: spec.mode,
@@ -79,22 +100,30 @@ export async function createCluster(
       dataDirectory: spec.dataDirectory ?? standardDirectory,
       ports: spec.ports ?? standardPorts,
       service: `control-plane_${spec.id}`,
-      machine: await createMachine(network, spec.id, spec.number, defaultRoute),
+      addresses: [spec.hostName ?? machine.address, ...publicAddresses],
+      swarmAddress: spec.swarmAddress ?? machine.address,
+      machine,
     });
   }
   const extras: Machine[] = [];
   for (const { name, number } of options.extraManagers ?? []) {
     extras.push(await createMachine(network, name, number, false));
   }
-  const environment = options.environment ?? {};
-  const cluster = { network, hosts, extras, controlPlane, environment };
+  const { environment = {}, provision = async () => {} } = options;
+  const nodeIds = new Map<string, string>();
+  const cluster = { network, hosts, extras, controlPlane, environment, nodeIds, provision };
   await Promise.all([...hosts.map((host) => bootHost(cluster, host)), ...extras.map(powerOn)]);
   const [first, ...others] = hosts;
   if (first === undefined) throw new Error('a cluster needs a host');
-  await run(first.machine, ['docker', 'swarm', 'init', '--advertise-addr', first.machine.address]);
-  for (const host of others) await enterSwarm(first.machine, host.machine, host.swarm);
-  for (const machine of extras) await enterSwarm(first.machine, machine, 'manager');
-  for (const host of hosts) await createService(cluster, host, first.machine, 1);
+  await run(first.machine, ['docker', 'swarm', 'init', '--advertise-addr', first.swarmAddress]);
+  for (const host of others) await joinSwarm(first, host.machine, host.swarmAddress, host.swarm);
+  for (const machine of extras) await joinSwarm(first, machine, machine.address, 'manager');
+  for (const host of hosts) nodeIds.set(host.id, await readSwarmField(host, 'NodeID'));
+  for (const { machine } of hosts) {
+    // Docker CLI 20.10 rejects a stack file without a version.
+    await writeFile(join(rootOf(machine), stackFile), `version: "3.8"\n${stackFileOf(cluster)}`);
+  }
+  await deployStack(first, stackFile);
   await Promise.all(hosts.map((host) => waitUninitialised(cluster, host)));
   await mustAnswer(cluster, first, 'GET', `/v1/cluster/init?cluster_id=lab`, [200]);
   for (const host of others) await joinHost(cluster, first, host);
@@ -107,7 +136,9 @@ export async function bootHost(cluster: Cluster, host: Host): Promise<void> {
   await mkdir(join(rootOf(host.machine), host.dataDirectory), { recursive: true });
   await powerOn(host.machine);
   const present = await attempt(host.machine, ['docker', 'image', 'inspect', imageName]);
-  if (present.status !== 0) await importImage(cluster, host.machine);
+  if (present.status === 0) return;
+  await importImage(cluster, host.machine);
+  await cluster.provision(host);
 }
 
 /** Docker is the first process of a machine, so the machine restarts with it. */
@@ -127,44 +158,37 @@ async function importImage(cluster: Cluster, machine: Machine): Promise<void> {
 }
 
 /** Joins a machine to the Swarm that `manager` belongs to. */
-async function enterSwarm(
-  manager: Machine,
+async function joinSwarm(
+  manager: Host,
   machine: Machine,
+  address: string,
   role: 'manager' | 'worker',
 ): Promise<void> {
-  const token = await run(manager, ['docker', 'swarm', 'join-token', '--quiet', role]);
-  const join = ['docker', 'swarm', 'join', '--token', token.stdout.trim()];
-  const where = ['--advertise-addr', machine.address, `${manager.address}:2377`];
-  await run(machine, [...join, ...where]);
+  const token = await run(manager.machine, ['docker', 'swarm', 'join-token', '--quiet', role]);
+  const command = ['docker', 'swarm', 'join', '--token', token.stdout.trim()];
+  await run(machine, [...command, '--advertise-addr', address, `${manager.swarmAddress}:2377`]);
 }
 
-/** One service per host, bound to its node, as the product's own stack file makes them. */
-async function createService(
-  cluster: Cluster,
-  host: Host,
-  manager: Machine,
-  replicas: 0 | 1,
-): Promise<void> {
-  const node = await run(host.machine, ['docker', 'info', '--format', '{{.Swarm.NodeID}}']);
-  const environment = environmentOf(cluster, host);
-  const bind = (path: string): string => `type=bind,"source=${path}","target=${path}"`;
-  await run(manager, [
-    ...['docker', 'service', 'create', '--detach', '--no-resolve-image', '--network', 'host'],
-    ...['--name', host.service, '--replicas', String(replicas)],
-    ...['--constraint', `node.id==${node.stdout.trim()}`, '--restart-condition', 'any'],
-    ...Object.entries(environment).flatMap(([name, value]) => ['--env', `${name}=${value}`]),
-    ...['--mount', bind(host.dataDirectory), '--mount', bind('/var/run/docker.sock')],
-    ...[imageName, '/pgedge-control-plane', 'run'],
-  ]);
+/** Reads one field of the Swarm section of `docker info`. */
+export async function readSwarmField(host: Host, field: string): Promise<string> {
+  const { stdout } = await run(host.machine, ['docker', 'info', '--format', `{{.Swarm.${field}}}`]);
+  return stdout.trim();
 }
 
-/** The product's own environment (control-plane-facts 7 and 8). */
+/** Deploys a stack file as the owner of an air-gapped cluster would. */
+export async function deployStack(manager: Host, file: string): Promise<void> {
+  const options = ['--resolve-image', 'never', '--compose-file', file];
+  await run(manager.machine, ['docker', 'stack', 'deploy', ...options, 'control-plane']);
+}
+
+/** The environment that configures a host's Control Plane. */
 function environmentOf(cluster: Cluster, host: Host): Readonly<Record<string, string>> {
   const older = cluster.controlPlane.generation === '0.6';
   return {
     PGEDGE_HOST_ID: host.id,
     PGEDGE_DATA_DIR: host.dataDirectory,
-    [older ? 'PGEDGE_IPV4_ADDRESS' : 'PGEDGE_PEER_ADDRESSES']: host.machine.address,
+    [older ? 'PGEDGE_IPV4_ADDRESS' : 'PGEDGE_PEER_ADDRESSES']: host.addresses[0],
+    ...(host.addresses[1] === undefined ? {} : { PGEDGE_CLIENT_ADDRESSES: host.addresses[1] }),
     PGEDGE_HTTP__PORT: String(host.ports.api),
     PGEDGE_ETCD_SERVER__CLIENT_PORT: String(host.ports.etcdClient),
     PGEDGE_ETCD_SERVER__PEER_PORT: String(host.ports.etcdPeer),
@@ -192,7 +216,7 @@ ${environment.map(([name, value]) => `      - ${name}=${value}`).join('\n')}
     deploy:
       placement:
         constraints:
-          - node.id==node-of-the-lost-swarm
+          - node.id==${cluster.nodeIds.get(host.id)}
 `;
   });
   return `services:${services.join('')}
@@ -213,6 +237,9 @@ export function hostOf(cluster: Cluster, id: string): Host {
   return host;
 }
 
+const joinHostPort = (address: string, port: number): string =>
+  address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
+
 /** An answer of the API: status 0 where none came. */
 export type Answer = { readonly status: number; readonly body: unknown; readonly text: string };
 
@@ -225,7 +252,7 @@ export async function ask(
   body?: unknown,
   seconds = 5,
 ): Promise<Answer> {
-  const url = `http://${host.machine.address}:${host.ports.api}${path}`;
+  const url = `http://${joinHostPort(host.machine.address, host.ports.api)}${path}`;
   const limits = ['--connect-timeout', '2', '--max-time', String(seconds)];
   const shape = [
     '--silent',
@@ -269,14 +296,14 @@ export async function mustAnswer(
   throw new Error(`${method} ${path} on ${host.id}: ${answer.status} ${answer.text}`);
 }
 
-async function waitUninitialised(cluster: Cluster, host: Host): Promise<void> {
+export async function waitUninitialised(cluster: Cluster, host: Host): Promise<void> {
   await until(`the uninitialised API of ${host.id}`, 90, async () =>
     (await ask(cluster, host, 'GET', '/v1/hosts')).status === 409 ? true : null,
   );
 }
 
 /** Joins one more host, with the token passed through unchanged. */
-async function joinHost(cluster: Cluster, member: Host, host: Host): Promise<void> {
+export async function joinHost(cluster: Cluster, member: Host, host: Host): Promise<void> {
   const token = await mustAnswer(cluster, member, 'GET', '/v1/cluster/join-token', [200]);
   await mustAnswer(cluster, host, 'POST', '/v1/cluster/join', [204], token);
 }
@@ -341,13 +368,13 @@ export async function etcdctl(
   options: { readonly stdin?: string; readonly endpoint?: Host; readonly timeout?: number } = {},
 ): Promise<Ran> {
   const { user, password } = await credentialsOf(host);
-  const { machine, ports } = options.endpoint ?? host;
+  const { addresses, ports } = options.endpoint ?? host;
   const certificates = `${host.dataDirectory}/certificates`;
   const settings = {
     stdin: options.stdin ?? '',
     timeout: options.timeout ?? 20,
     env: {
-      ETCDCTL_ENDPOINTS: `https://${machine.address}:${ports.etcdClient}`,
+      ETCDCTL_ENDPOINTS: `https://${joinHostPort(addresses[0], ports.etcdClient)}`,
       ETCDCTL_CACERT: `${certificates}/ca.crt`,
       ETCDCTL_CERT: `${certificates}/etcd-user.crt`,
       ETCDCTL_KEY: `${certificates}/etcd-user.key`,
@@ -444,7 +471,7 @@ export async function memberWords(
 ): Promise<{ readonly leader: boolean; readonly revision: number } | null> {
   const folder = `${host.dataDirectory}/certificates`;
   const keys = ['--cert', `${folder}/etcd-user.crt`, '--key', `${folder}/etcd-user.key`];
-  const url = `https://${host.machine.address}:${host.ports.etcdClient}/metrics`;
+  const url = `https://${joinHostPort(host.addresses[0], host.ports.etcdClient)}/metrics`;
   const shape = ['--silent', '--fail', '--max-time', '3', '--cacert', `${folder}/ca.crt`];
   const { status, stdout } = await attempt(host.machine, ['curl', ...shape, ...keys, url]);
   if (status !== 0) return null;

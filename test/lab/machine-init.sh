@@ -3,12 +3,12 @@
 # whose root file system is that disk, waits for its network card, then runs dockerd and reaps.
 # Killing this process is pulling the plug.
 #
-# usage: machine-init.sh DISK NAME ADDRESS/BITS TOOLS CGROUP GATEWAY|none ENGINE|debian \
+# usage: machine-init.sh DISK NAME CIDR[,CIDR] TOOLS CGROUP GATEWAY|none ENGINE|debian \
 #   [DOCKERD OPTION...]
 set -Eeuo pipefail
 shopt -s inherit_errexit
 
-readonly DISK="${1:?}" NAME="${2:?}" ADDRESS="${3:?}" TOOLS="${4:?}" CGROUP="${5:?}" GATEWAY="${6:?}"
+readonly DISK="${1:?}" NAME="${2:?}" ADDRESSES="${3:?}" TOOLS="${4:?}" CGROUP="${5:?}" GATEWAY="${6:?}"
 readonly ENGINE="${7:?}"
 shift 7
 
@@ -37,6 +37,9 @@ enter_disk() {
   mount --bind "${TOOLS}" "${root}/opt/etcd"
   if [[ "${ENGINE}" != debian ]]; then
     mount --bind "${ENGINE}" "${root}/opt/engine"
+  elif [[ -e /usr/local/bin/docker && -e /usr/bin/docker ]]; then
+    # A newer CLI earlier in the PATH would accept flags that the engine's own CLI rejects.
+    mount --bind /usr/bin/docker "${root}/usr/local/bin/docker"
   fi
   mount --rbind /dev "${root}/dev"
   # Memory is one machine's own, and is lost with its power.
@@ -55,11 +58,14 @@ enter_disk() {
 
 # The card is plugged in from outside once this process exists.
 configure_card() {
+  local address
   ip link set lo up
   until [[ -e /sys/class/net/eth0 ]]; do
     sleep 0.02
   done
-  ip address add "${ADDRESS}" dev eth0
+  for address in ${ADDRESSES//,/ }; do
+    ip address add "${address}" dev eth0
+  done
   ip link set eth0 up
   if [[ "${GATEWAY}" != none ]]; then
     ip route add default via "${GATEWAY}"

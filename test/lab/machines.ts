@@ -25,8 +25,13 @@ export type Network = {
   readonly keep: boolean;
 };
 
+type MachineOptions = {
+  /** Addresses in other /24 networks on the same bridge. */
+  readonly extraAddresses?: readonly string[];
+};
+
 /** One computer of the lab. Its disk survives a power cut, everything else does not. */
-export type Machine = {
+export type Machine = MachineOptions & {
   readonly name: string;
   readonly address: string;
   readonly network: Network;
@@ -111,8 +116,10 @@ export async function createMachine(
   name: string,
   number: number,
   defaultRoute: boolean,
+  options: MachineOptions = {},
 ): Promise<Machine> {
   const machine: Machine = {
+    ...options,
     name,
     address: `${network.prefix}.${number}`,
     network,
@@ -127,7 +134,7 @@ export async function createMachine(
 export const rootOf = (machine: Machine): string =>
   join(machine.network.state.directory, 'machines', machine.name, 'root');
 
-const cgroupOf = (machine: Machine): string => {
+export const cgroupOf = (machine: Machine): string => {
   const { owner, directory } = machine.network.state;
   return `plan-lab-${owner.pid}-${basename(directory)}-${machine.name}`;
 };
@@ -165,19 +172,31 @@ export async function replaceMachine(machine: Machine): Promise<void> {
 /** Boots a machine and waits until its dockerd answers. */
 export async function powerOn(machine: Machine): Promise<void> {
   if (machine.power.pid !== null) return;
+  const { network } = machine;
+  const disk = dirname(rootOf(machine));
+  const gateway = machine.defaultRoute ? `${network.prefix}.253` : 'none';
+  const { tools, engine } = network;
+  const addresses = [machine.address, ...(machine.extraAddresses ?? [])].map((ip) => `${ip}/24`);
+  const fixed = [disk, machine.name, addresses.join(), tools, cgroupOf(machine), gateway];
+  const own = [...fixed, engine.directory ?? 'debian', ...engine.options];
+  const pid = await startMachine(machine, ['bash', join(here, 'machine-init.sh'), ...own]);
+  await until(`dockerd of ${machine.name}`, 60, async () => {
+    if ((await startOf(pid)) === null) throw new Error(await lastWords(machine));
+    // Not `docker info`: on a manager without its Swarm that takes 20 s.
+    const answer = await attempt(machine, ['docker', 'version', '--format', '{{.Server.Os}}']);
+    return answer.status === 0 ? true : null;
+  });
+}
+
+/** Starts `init` in new namespaces, connects them to the bridge, and returns its pid. */
+export async function startMachine(machine: Machine, init: readonly string[]): Promise<number> {
   const { network, power } = machine;
   const { state } = network;
   const cgroup = cgroupOf(machine);
   if (!state.cgroups.includes(cgroup)) state.cgroups.push(cgroup);
   power.boots += 1;
-  const disk = dirname(rootOf(machine));
-  const gateway = machine.defaultRoute ? `${network.prefix}.253` : 'none';
-  const { tools, engine } = network;
-  const fixed = [disk, machine.name, `${machine.address}/24`, tools, cgroup, gateway];
-  const own = [...fixed, engine.directory ?? 'debian', ...engine.options];
   const spaces = ['--net', '--mount', '--uts', '--ipc', '--pid', '--fork', '--kill-child=KILL'];
-  const log = openSync(join(disk, 'console.log'), 'a');
-  const init = ['bash', join(here, 'machine-init.sh'), ...own];
+  const log = openSync(join(rootOf(machine), '../console.log'), 'a');
   const outer = launch(['unshare', ...spaces, ...init], network.keep, log);
   closeSync(log);
   const outerPid = await recordLaunch(state, outer);
@@ -191,12 +210,7 @@ export async function powerOn(machine: Machine): Promise<void> {
   const plug = `ip link set ${port} master lab0 && ip link set ${port} up`;
   await must(outside(network, ['sh', '-c', plug]));
   await recordNamespaces(state, pid);
-  await until(`dockerd of ${machine.name}`, 60, async () => {
-    if ((await startOf(pid)) === null) throw new Error(await lastWords(machine));
-    // Not `docker info`: on a manager without its Swarm that takes 20 s.
-    const answer = await attempt(machine, ['docker', 'version', '--format', '{{.Server.Os}}']);
-    return answer.status === 0 ? true : null;
-  });
+  return pid;
 }
 
 function noteMachine(machine: Machine, pid: number | null): void {
@@ -218,7 +232,7 @@ async function lastWords(machine: Machine): Promise<string> {
 
 /** A new port for each boot: the kernel takes its time to forget the old one. */
 const portOf = (machine: Machine): string =>
-  `p${machine.address.split('.')[3]}b${machine.power.boots}`;
+  `p${machine.address.split(/[.:]/u).at(-1)}b${machine.power.boots}`;
 
 /**
  * Pulls the plug. First the cable, then the process: a machine without power says no goodbye, so
@@ -306,11 +320,12 @@ export async function until<T>(
   look: () => Promise<T | null>,
 ): Promise<T> {
   const deadline = Date.now() + seconds * 1000;
-  for (;;) {
+  // Most probes start a process, so long waits back off to leave the CPU to the machines.
+  for (let pause = 100; ; pause = Math.min(pause * 1.3, 700)) {
     const seen = await look();
     if (seen !== null) return seen;
     if (Date.now() > deadline) throw new Error(`timed out after ${seconds} s waiting for ${what}`);
-    await sleep(100);
+    await sleep(pause);
   }
 }
 

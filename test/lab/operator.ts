@@ -86,7 +86,7 @@ export function inventoryOf(
     swarm: { stack: 'control-plane', ...(stackFile === null ? {} : { stackFile }) },
     hosts: cluster.hosts.map((host) => ({
       id: host.id,
-      addresses: [host.machine.address],
+      addresses: host.addresses,
       mode: host.mode,
       dataDirectory: host.dataDirectory,
       ports: host.ports,

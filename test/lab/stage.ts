@@ -356,7 +356,8 @@ function startPulse(
         api = (await ask(cluster, host, 'GET', '/v1/hosts', undefined, 1)).status === 200;
       }
       beats.push({ at: Date.now(), revision, api });
-      await sleep(400);
+      // Each write costs a password hash, and only the first successful one is timed.
+      await sleep(api ? 3000 : 400);
     }
   })();
   const stop = async (): Promise<readonly Beat[]> => {
