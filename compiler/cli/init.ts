@@ -1,4 +1,4 @@
-// `plan init`: an inventory that nobody has to type.
+// `plan init`: generates or checks an inventory.
 
 import { Command, Option } from 'commander';
 import type { Access } from '../init/api.ts';
@@ -38,26 +38,26 @@ const limit = 10_000;
 /** `plan init` */
 export function initCommand(): Command {
   const command = new Command('init')
-    .description('Write an inventory from a running cluster, a saved answer or a stack file.')
+    .description('Write an inventory from a running cluster, a saved response or a stack file.')
     .option('--example', 'write an inventory with comments, to edit')
-    .option('--from <url>', 'address of a Control Plane API, which is asked with GET only')
-    .option('--from-hosts <file>', 'saved answer of GET /v1/hosts')
+    .option('--from <url>', 'URL of a Control Plane API (only GET requests are sent)')
+    .option('--from-hosts <file>', 'saved response of GET /v1/hosts')
     .option('--from-stack <file>', 'stack file of the Control Plane')
     .option('--cacert <file>', 'CA certificate of the API, for https')
     .option('--cert <file>', 'client certificate, for https')
     .option('--key <file>', 'key of the client certificate, for https')
-    .option('--cluster <name>', 'name of the cluster (default: its id, if a person chose it)')
+    .option('--cluster <name>', 'name of the cluster (default: its ID, unless that is a UUID)')
     .option('--out <file>', 'write the inventory to this file (default: inventory.json)')
     .addOption(
       new Option(
         '--check <inventory>',
-        'write nothing; report what has changed in the cluster since this inventory',
+        'compare this inventory with the cluster instead of writing one',
       ).conflicts(['example', 'fromStack', 'cluster', 'out']),
     );
   return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan init --from http://host-1:3000 --from-stack stack.yaml':
-        'ask the API, and read more from the stack file',
+        'combine the API with the stack file',
       'plan init --from https://host-1:3000 --cacert ca.crt --cert client.crt --key client.key':
         'an API with certificates',
       'curl --fail http://host-1:3000/v1/hosts >hosts.json':
@@ -65,16 +65,16 @@ export function initCommand(): Command {
       'plan init --from-hosts hosts.json': 'without a connection to the cluster',
       'plan init --example': 'without a cluster',
       'plan init --from http://host-1:3000 --check inventory.json':
-        'is the inventory still that of the cluster?',
+        'check that the inventory is up to date',
     },
     exits: {
-      0: 'written; with --check, nothing has changed',
-      1: 'problems found in what was read or written; with --check, changes',
+      0: 'written; with --check, no differences',
+      1: 'problems found in what was read or written; with --check, differences',
       2: 'could not run',
     },
     remark:
-      'It never overwrites a file. What it cannot learn stands in the inventory as a question that ' +
-      'begins with "??", and "plan compile" asks for it.',
+      'It never overwrites a file. A value that it cannot detect becomes a placeholder that ' +
+      'begins with "??", and "plan compile" fails until you replace it.',
   });
 }
 
@@ -94,47 +94,60 @@ async function run(options: InitOptions, command: Command): Promise<void> {
       'plan init needs at least one of --from, --from-hosts and --from-stack; or --example',
     );
   }
-  if (example && (hasSource || cluster !== null)) exitWithUsage(command, '--example stands alone');
+  if (example && (hasSource || cluster !== null))
+    exitWithUsage(command, '--example cannot be combined with a source or --cluster');
   if (from === undefined && [options.cacert, options.cert, options.key].some(Boolean)) {
-    exitWithUsage(command, '--cacert, --cert and --key are for --from');
+    exitWithUsage(command, '--cacert, --cert and --key require --from');
   }
-  const api = from === undefined ? null : await accessOf(from, options, command);
+  const api = from === undefined ? null : await parseApiAccess(from, options, command);
   if (cluster !== null && !/^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$/u.test(cluster)) {
     exitWithUsage(command, '--cluster takes at most 40 lower-case letters, digits and hyphens');
   }
   const { compareInventory, initInventory } = await import('../init/init.ts');
   const line = progressLine();
-  if (api !== null) line.show(`Asking ${api.url.origin}`);
+  if (api !== null) line.show(`Querying ${api.url.origin}`);
   const writtenBy = `plan init ${getVersion()}`;
   const request = { api, hostsFile: fromHosts, stackFile: fromStack, cluster, out, writtenBy };
   if (options.check !== undefined) {
     const found = await compareInventory(request, options.check).finally(line.clear);
-    if ((await printReport(found, options)) && found.exit === 0)
-      print(`${options.check}: nothing has changed in the cluster\n`);
+    if ((await printReport(found, options)) && found.result !== null) {
+      if (found.exit === 0) print(`${options.check}: no differences found\n`);
+      const { notCompared } = found.result;
+      if (notCompared.length > 0) print(`Could not compare: ${notCompared.join(', ')}\n`);
+    }
     return;
   }
   const found = await initInventory(request).finally(line.clear);
   if ((await printReport(found, options)) && found.result !== null)
-    print(words(found.result, example));
+    print(formatSummary(found.result, example));
 }
 
-async function accessOf(from: string, options: InitOptions, command: Command): Promise<Access> {
+async function parseApiAccess(
+  from: string,
+  options: InitOptions,
+  command: Command,
+): Promise<Access> {
   const url = URL.canParse(from) ? new URL(from) : null;
   if (url === null || !/^https?:$/u.test(url.protocol)) {
     exitWithUsage(command, `--from takes an address such as http://host-1:3000, not "${from}"`);
   }
   if (url.username !== '' || url.search !== '' || !/^\/(v1(\/hosts)?\/?)?$/u.test(url.pathname)) {
-    exitWithUsage(command, `--from takes the address alone, such as ${url.protocol}//${url.host}`);
+    exitWithUsage(
+      command,
+      `--from takes only scheme, host and port, such as ${url.protocol}//${url.host}`,
+    );
   }
   const { cacert, cert, key } = options;
   if (url.protocol === 'http:' && [cacert, cert, key].some((file) => file !== undefined)) {
-    exitWithUsage(command, 'certificates are for an address that begins with https://');
+    exitWithUsage(command, 'certificates require an https:// URL');
   }
   if ((cert === undefined) !== (key === undefined)) {
-    exitWithUsage(command, '--cert and --key belong together');
+    exitWithUsage(command, '--cert and --key must be used together');
   }
   const [ca, certificate, secret] = await Promise.all(
-    [cacert, cert, key].map((file) => (file === undefined ? undefined : pem(file, command))),
+    [cacert, cert, key].map((file) =>
+      file === undefined ? undefined : readPemFile(file, command),
+    ),
   );
   return {
     url,
@@ -143,14 +156,14 @@ async function accessOf(from: string, options: InitOptions, command: Command): P
   };
 }
 
-async function pem(file: string, command: Command): Promise<string> {
+async function readPemFile(file: string, command: Command): Promise<string> {
   const text = await readInput(file);
   if (typeof text !== 'string') exitWithUsage(command, text.what);
   if (text.includes('-----BEGIN ')) return text;
   return exitWithUsage(command, `${file} is not in PEM (it has no line -----BEGIN ...-----)`);
 }
 
-function words({ file, schema, hosts, questions }: Written, isExample: boolean): string {
+function formatSummary({ file, schema, hosts, questions }: Written, isExample: boolean): string {
   // Most questions are the same for every host.
   const remedies = new Set(questions.map(({ remedy }) => remedy));
   const lines = [

@@ -360,7 +360,7 @@ export const codes = {
   ),
   INIT002: error(
     'the file is not an answer of GET /v1/hosts',
-    '"plan init --from-hosts" reads the JSON that GET /v1/hosts returns, of any version of the Control Plane. The hosts must run under Docker Swarm.',
+    '"plan init --from-hosts" reads the JSON that GET /v1/hosts returns, of any version of the Control Plane. All hosts must use the same orchestrator, swarm or systemd.',
   ),
   INIT003: error(
     'the stack file cannot be used',
@@ -376,7 +376,7 @@ export const codes = {
   ),
   INIT006: error(
     'the cluster has changed since the inventory',
-    '"plan init --check" compares the hosts that GET /v1/hosts lists with those of the inventory: their ids, modes, data directories and addresses. What an API does not say is not compared.',
+    '"plan init --check" compares the hosts that GET /v1/hosts lists with those of the inventory: IDs, orchestrator, modes, data directories and first addresses. With --from it also compares the scheme and the API port of that host. It lists the settings that it could not compare.',
   ),
   BUN030: error(
     'directory or archive is not a bundle',

@@ -1,4 +1,4 @@
-// The Control Plane API -> facts. It is only asked with GET, within a limit, and never through a proxy.
+// Queries the Control Plane API. Every request is a GET, has a timeout and bypasses proxies.
 
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
@@ -10,47 +10,50 @@ import { readHostFacts } from './hosts.ts';
 /** How the API is reached. */
 export interface Access {
   readonly url: URL;
-  /** Texts in PEM; only for https. */
+  /** PEM contents, for https. */
   readonly certificates: { readonly ca?: string; readonly cert?: string; readonly key?: string };
-  /** Limit of each request, in milliseconds. */
+  /** Timeout of each request, in milliseconds. */
   readonly limit: number;
 }
 
-/** Why the API is of no use now, and what to do. */
+/** Why the API could not be queried, and what to do. */
 export interface ApiProblem {
   readonly what: string;
   readonly why: string;
   readonly remedy: string;
 }
 
-const mostBytes = 16 * 1024 * 1024;
+const maxResponseBytes = 16 * 1024 * 1024;
 
-/** The facts that the API knows, or why there are none. */
+/** Fetches the hosts, the cluster ID and the version. */
 export async function readApiFacts(access: Access): Promise<Facts | ApiProblem> {
-  const unusable = certificateProblem(access.certificates);
+  const unusable = checkCertificates(access.certificates);
   if (unusable !== null) return unusable;
-  const answer = await get(access, '/v1/hosts');
-  if ('what' in answer) return answer;
+  const response = await fetchJson(access, '/v1/hosts');
+  if ('what' in response) return response;
   const source = access.url.origin;
-  const facts = answer.value === undefined ? 'it is not JSON' : readHostFacts(answer.value, source);
+  const facts =
+    response.value === undefined ? 'it is not JSON' : readHostFacts(response.value, source);
   if (typeof facts === 'string') {
     return {
-      what: `the answer of ${source}/v1/hosts cannot be used: ${facts}`,
-      why: 'The hosts of the cluster are not known without it.',
+      what: `invalid response from ${source}/v1/hosts: ${facts}`,
+      why: 'The inventory is built from the list of hosts.',
       remedy: 'Check that this is the address of a Control Plane API.',
     };
   }
-  // Less important: without these answers there is a question more.
+  // These two are optional: a failure only leaves a placeholder.
   const [cluster, version] = await Promise.all([
-    get(access, '/v1/cluster'),
-    get(access, '/v1/version'),
+    fetchJson(access, '/v1/cluster'),
+    fetchJson(access, '/v1/version'),
   ]);
-  const clusterId = field(cluster, 'id');
-  const release = field(version, 'version');
+  const clusterId = getStringField(cluster, 'id');
+  const release = getStringField(version, 'version');
   const scheme = access.url.protocol === 'https:' ? 'https' : 'http';
   const port = Number(access.url.port || (scheme === 'https' ? 443 : 80));
   // The port of a tunnel or a proxy says nothing about a host, and that of one host nothing about others.
-  const [host, ...others] = facts.hosts.filter((each) => isAmong(access.url, each.addresses));
+  const [host, ...others] = facts.hosts.filter((each) =>
+    matchesAddress(access.url, each.addresses),
+  );
   return {
     ...facts,
     scheme,
@@ -62,24 +65,24 @@ export async function readApiFacts(access: Access): Promise<Facts | ApiProblem> 
   };
 }
 
-/** Why TLS cannot begin with these certificates; null if it can. */
-function certificateProblem(certificates: Access['certificates']): ApiProblem | null {
+/** Returns null if the client certificate and its key are usable. */
+function checkCertificates(certificates: Access['certificates']): ApiProblem | null {
   const { cert = '', key = '' } = certificates;
-  const why = 'The API was not asked, because TLS needs a certificate and its key.';
+  const why = 'The API was not queried, because TLS needs a certificate and its key.';
   try {
     createSecureContext(certificates);
     return null;
   } catch (error) {
     if (!cert.includes('BEGIN CERTIFICATE') || !key.includes('PRIVATE KEY-----')) {
       return {
-        what: 'there is no certificate in the file of --cert, or no key in the file of --key',
+        what: '--cert contains no certificate, or --key contains no private key',
         why,
         remedy: 'Check whether the two files are swapped: --cert CERTIFICATE --key KEY.',
       };
     }
     if (key.includes('ENCRYPTED')) {
       return {
-        what: 'the key in the file of --key is encrypted',
+        what: 'the private key in --key is encrypted',
         why: 'plan does not ask for a passphrase.',
         remedy:
           'Write a decrypted copy, and delete it afterwards: openssl pkey -in KEY -out DECRYPTED_KEY',
@@ -88,38 +91,41 @@ function certificateProblem(certificates: Access['certificates']): ApiProblem | 
     const { code = '', message } = error as NodeJS.ErrnoException;
     if (code.includes('KEY_VALUES_MISMATCH')) {
       return {
-        what: 'the key in the file of --key does not belong to the certificate of --cert',
+        what: 'the private key in --key does not match the certificate in --cert',
         why,
-        remedy: 'Give the key with which this certificate was requested.',
+        remedy: 'Pass the key that this certificate was issued for.',
       };
     }
     return {
       what: `the certificate or its key cannot be read: ${message.split(':').at(-1)}`,
       why,
-      remedy: 'Copy the files of --cert and --key again. They must be complete.',
+      remedy: 'Copy both files again; one of them may be truncated.',
     };
   }
 }
 
 /** Whether a URL names one of these addresses, in any spelling. */
-function isAmong({ hostname }: URL, addresses: HostFacts['addresses'] = []): boolean {
+function matchesAddress({ hostname }: URL, addresses: HostFacts['addresses'] = []): boolean {
   return addresses.some((address) => {
     const url = `http://${address.includes(':') ? `[${address}]` : address}`;
     return URL.canParse(url) && new URL(url).hostname === hostname;
   });
 }
 
-interface Answer {
+interface ApiResponse {
   /** Undefined if it is not JSON. */
   readonly value: unknown;
 }
 
-function field(answer: Answer | ApiProblem, name: string): string | null {
-  const value = 'value' in answer ? asRecord(answer.value)[name] : null;
+function getStringField(response: ApiResponse | ApiProblem, name: string): string | null {
+  const value = 'value' in response ? asRecord(response.value)[name] : null;
   return typeof value === 'string' && value !== '' ? value : null;
 }
 
-function get({ url, certificates, limit }: Access, path: string): Promise<Answer | ApiProblem> {
+function fetchJson(
+  { url, certificates, limit }: Access,
+  path: string,
+): Promise<ApiResponse | ApiProblem> {
   return new Promise((resolve) => {
     const address = new URL(path, url);
     const secure = url.protocol === 'https:';
@@ -129,67 +135,67 @@ function get({ url, certificates, limit }: Access, path: string): Promise<Answer
       headers: { accept: 'application/json' },
       agent: false,
     } as const;
-    const asked = secure
+    const request = secure
       ? requestHttps(address, { ...options, ...certificates })
       : requestHttp(address, options);
-    const end = (result: Answer | ApiProblem) => {
+    const end = (result: ApiResponse | ApiProblem) => {
       clearTimeout(timer);
-      asked.destroy();
+      request.destroy();
       resolve(result);
     };
-    const timer = setTimeout(() => end(silent(address, connected, limit)), limit);
-    asked.on('socket', (socket) => {
+    const timer = setTimeout(() => end(describeTimeout(address, connected, limit)), limit);
+    request.on('socket', (socket) => {
       socket.on(secure ? 'secureConnect' : 'connect', () => {
         connected = true;
       });
     });
-    asked.on('error', (error: NodeJS.ErrnoException) =>
-      end(unreachable(address, error, certificates)),
+    request.on('error', (error: NodeJS.ErrnoException) =>
+      end(describeConnectionError(address, error, certificates)),
     );
-    asked.on('response', (response) => {
+    request.on('response', (response) => {
       const chunks: Buffer[] = [];
       let size = 0;
       response.on('data', (chunk: Buffer) => {
         chunks.push(chunk);
         size += chunk.length;
-        if (size > mostBytes) end(refused(address, 'more than 16 MiB'));
+        if (size > maxResponseBytes) end(describeHttpError(address, 'more than 16 MiB'));
       });
-      response.on('error', (error) => end(unreachable(address, error, certificates)));
+      response.on('error', (error) => end(describeConnectionError(address, error, certificates)));
       response.on('end', () => {
         const text = Buffer.concat(chunks).toString('utf8');
         if (response.statusCode === 200) end({ value: tryParseJson(text) });
-        else end(refused(address, statusWords(response), text));
+        else end(describeHttpError(address, describeStatus(response), text));
       });
     });
-    asked.end();
+    request.end();
   });
 }
 
-function statusWords({ statusCode, headers }: IncomingMessage): string {
+function describeStatus({ statusCode, headers }: IncomingMessage): string {
   const { location } = headers;
-  return `status ${statusCode}${location === undefined ? '' : `, which leads to ${location.slice(0, 200)}`}`;
+  return `status ${statusCode}${location === undefined ? '' : `, redirecting to ${location.slice(0, 200)}`}`;
 }
 
-const another =
-  'Ask another host; or use a saved answer of GET /v1/hosts (--from-hosts) or the stack file (--from-stack).';
+const tryAnotherSource =
+  'Try another host, a saved response of GET /v1/hosts (--from-hosts) or the stack file (--from-stack).';
 
-function silent(address: URL, connected: boolean, limit: number): ApiProblem {
+function describeTimeout(address: URL, connected: boolean, limit: number): ApiProblem {
   return {
-    what: `${address.href} gave no answer in ${limit / 1000} s${connected ? ', although it accepted the connection' : ''}`,
+    what: `${address.href} timed out after ${limit / 1000} s${connected ? ', although it accepted the connection' : ''}`,
     why: connected
-      ? 'An API without a quorum behaves like this.'
+      ? 'The API hangs when etcd has no quorum.'
       : 'The host is off, or a firewall drops the packets.',
-    remedy: another,
+    remedy: tryAnotherSource,
   };
 }
 
-function unreachable(
+function describeConnectionError(
   address: URL,
   error: NodeJS.ErrnoException,
   certificates: Access['certificates'],
 ): ApiProblem {
   const code = error.code ?? '';
-  // What OpenSSL says ends with the place in its own source.
+  // Drop the source location that OpenSSL appends.
   const [, reason] = /SSL routines:[^:]*:([^:]+):/u.exec(error.message) ?? [];
   const what = `${address.origin} cannot be reached: ${reason ?? (error.message || code)}`;
   if (
@@ -198,7 +204,7 @@ function unreachable(
   ) {
     return {
       what,
-      why: 'Something else than TLS answers there.',
+      why: 'The server does not speak TLS.',
       remedy: 'If the API has no certificates, use http:// instead of https://.',
     };
   }
@@ -213,8 +219,7 @@ function unreachable(
         certificates.cert === undefined
           ? 'The API accepts only clients that have a certificate.'
           : 'The API does not accept this client certificate.',
-      remedy:
-        'Give a client certificate that the CA of the API has signed: --cert FILE --key FILE.',
+      remedy: 'Pass a client certificate signed by the CA of the API: --cert FILE --key FILE.',
     };
   }
   if (/CERT|SELF_SIGNED|ISSUER|ALTNAME/u.test(code)) {
@@ -222,21 +227,21 @@ function unreachable(
       what,
       why: 'Only an API whose certificate is valid for this address can be trusted.',
       remedy:
-        'Give the CA certificate of the API (--cacert FILE), and use an address that is in the certificate.',
+        'Pass the CA certificate of the API (--cacert FILE), and use an address that is in the certificate.',
     };
   }
   return {
     what,
-    why: 'Nothing answers at this address, or the connection broke.',
-    remedy: another,
+    why: 'Nothing is listening at this address, or the connection was reset.',
+    remedy: tryAnotherSource,
   };
 }
 
-function refused(address: URL, status: string, text = ''): ApiProblem {
+function describeHttpError(address: URL, status: string, text = ''): ApiProblem {
   const value = tryParseJson(text);
-  const message = field({ value }, 'message') ?? firstLine(text);
+  const message = getStringField({ value }, 'message') ?? firstLine(text);
   const what = `${address.href}: ${status}${message === '' ? '' : `: ${message}`}`;
-  if (field({ value }, 'name') === 'cluster_not_initialized') {
+  if (getStringField({ value }, 'name') === 'cluster_not_initialized') {
     return {
       what,
       why: 'This host has not joined the cluster, so it does not know the others.',
@@ -252,7 +257,7 @@ function refused(address: URL, status: string, text = ''): ApiProblem {
   }
   return {
     what,
-    why: 'The API did not give the list of hosts.',
+    why: 'The API did not return the list of hosts.',
     remedy: 'Check that this is the address of a Control Plane API, such as http://host-1:3000.',
   };
 }

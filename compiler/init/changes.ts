@@ -1,46 +1,82 @@
-// What the cluster says of its hosts, and its inventory -> what has changed since the inventory was written.
+// Compares an inventory with what the cluster reports, for "plan init --check".
 
 import type { Host } from '../cluster/hosts.ts';
-import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { canonicalAddress } from '../inventory/address.ts';
-import type { HostFacts } from './facts.ts';
+import type { Inventory } from '../inventory/schema.ts';
+import type { Facts, HostFacts } from './facts.ts';
 
-/** The differences between an inventory and the hosts that the cluster lists now. */
-export function listChanges(
-  file: string,
-  hosts: readonly Host[],
-  now: readonly HostFacts[],
-): readonly Diagnostic[] {
-  const known = new Set(hosts.map(({ id }) => id));
-  const added = now.flatMap(({ id = '' }) => (known.has(id) ? [] : id));
-  const found = [
-    ...added.map((id) => `${id} is in the cluster, and not in ${file}`),
-    ...hosts.flatMap((host) =>
-      differences(
-        host,
-        now.find(({ id }) => id === host.id),
-      ),
-    ),
-  ];
-  const why = 'A bundle of this inventory would recover the cluster as it was.';
-  const remedy = 'Correct the inventory, compile a new bundle, and review it.';
-  return found.map((what) => createDiagnostic('INIT006', file, { what, why, remedy }));
+export interface Comparison {
+  readonly differences: readonly string[];
+  /** Inventory settings that the source does not report. */
+  readonly notCompared: readonly string[];
 }
 
-/** What the cluster does not say is no difference. */
-function differences(host: Host, fact: HostFacts | undefined): readonly string[] {
-  if (fact === undefined) return [`${host.id} is no longer in the cluster`];
-  const { mode = host.mode, dataDirectory = host.dataDirectory, addresses = host.addresses } = fact;
-  const listed = addresses.map((address) => canonicalAddress(address) ?? address);
-  const is = (what: string, old: string) => `${host.id} has ${what} in the cluster, not ${old}`;
+interface Setting {
+  readonly name: string;
+  readonly expected: string | number;
+  /** Undefined if the source does not report the setting. */
+  readonly actual: string | number | undefined;
+}
+
+export function compareWithCluster(inventory: Inventory, facts: Facts): Comparison {
+  const differences = facts.hosts
+    .filter(({ id }) => !inventory.hosts.some((host) => host.id === id))
+    .map(({ id }) => `${id} is in the cluster but not in the inventory`);
+  const notCompared: string[] = [];
+  for (const setting of listClusterSettings(inventory, facts)) {
+    if (setting.actual === undefined) notCompared.push(setting.name);
+    else if (setting.actual !== setting.expected) differences.push(describeDifference(setting));
+  }
+
+  const skippedHosts = new Map<string, readonly string[]>();
+  for (const host of inventory.hosts) {
+    const reported = facts.hosts.find(({ id }) => id === host.id);
+    if (reported === undefined) {
+      differences.push(`${host.id} is no longer in the cluster`);
+      continue;
+    }
+    for (const setting of listHostSettings(host, reported)) {
+      if (setting.actual === undefined) {
+        skippedHosts.set(setting.name, [...(skippedHosts.get(setting.name) ?? []), host.id]);
+      } else if (setting.actual !== setting.expected) {
+        differences.push(`${host.id}: ${describeDifference(setting)}`);
+      }
+    }
+  }
+  for (const [name, ids] of skippedHosts) {
+    notCompared.push(ids.length === inventory.hosts.length ? name : `${name} (${ids.join(', ')})`);
+  }
+  return { differences, notCompared };
+}
+
+function describeDifference({ name, expected, actual }: Setting): string {
+  return `${name} is ${actual} in the cluster but ${expected} in the inventory`;
+}
+
+function listClusterSettings({ orchestrator, api }: Inventory, facts: Facts): readonly Setting[] {
   return [
-    ...(mode === host.mode ? [] : [is(`mode ${mode}`, host.mode)]),
-    ...(dataDirectory === host.dataDirectory
-      ? []
-      : [is(`dataDirectory ${dataDirectory}`, host.dataDirectory)]),
-    // An inventory may leave out some addresses, or have more.
-    ...(host.addresses.some((address) => listed.includes(address))
-      ? []
-      : [is(`addresses ${listed.join(', ')}`, host.addresses.join(', '))]),
+    { name: 'orchestrator', expected: orchestrator, actual: facts.orchestrator },
+    { name: 'api.scheme', expected: api.scheme, actual: facts.scheme },
+  ];
+}
+
+function listHostSettings(host: Host, reported: HostFacts): readonly Setting[] {
+  // Scripts reach etcd at the first address, and its certificate covers only the peer addresses.
+  const [address] = host.addresses;
+  const peers = reported.peerAddresses?.map((peer) => canonicalAddress(peer) ?? peer);
+  const peer = peers?.includes(address) ? address : peers?.join(' or ');
+  const { ports, machineId } = host;
+  const etcdPorts = [
+    { name: 'ports.etcdClient', expected: ports.etcdClient, actual: reported.etcdClientPort },
+    { name: 'ports.etcdPeer', expected: ports.etcdPeer, actual: reported.etcdPeerPort },
+  ];
+  return [
+    { name: 'mode', expected: host.mode, actual: reported.mode },
+    { name: 'dataDirectory', expected: host.dataDirectory, actual: reported.dataDirectory },
+    { name: 'addresses[0]', expected: address, actual: peer },
+    { name: 'ports.api', expected: ports.api, actual: reported.apiPort },
+    ...(host.mode === 'server' ? etcdPorts : []),
+    { name: 'service', expected: host.service, actual: undefined },
+    ...(machineId === null ? [] : [{ name: 'machineId', expected: machineId, actual: undefined }]),
   ];
 }

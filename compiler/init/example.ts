@@ -2,13 +2,15 @@
 
 /** Its addresses are for documentation, so no script can reach a host by mistake. */
 export const exampleInventory = `{
-  // Editors explain every key from this file. "plan schema" prints it, too.
+  // Gives editors completion and help for every key. "plan schema" prints the same file.
   "$schema": "./inventory.schema.json",
 
-  // Your name for the cluster. It is part of names of files on the hosts.
+  // Your name for the cluster. It appears in file names on the hosts.
   "cluster": "example",
-  "notes": "What colleagues should know at an incident.",
+  "notes": "What colleagues should know during an incident.",
 
+  // For "systemd", remove the "swarm" section; the data directory defaults to /var/lib/pgedge-control-plane.
+  "orchestrator": "swarm",
   "swarm": {
     // The stack of the Control Plane: its containers are named STACK_HOST.1.ID.
     "stack": "control-plane"
@@ -21,11 +23,11 @@ export const exampleInventory = `{
     {
       // PGEDGE_HOST_ID of its service.
       "id": "host-1",
-      // By which the other hosts reach it. The first one is in its certificate.
+      // The first address must be one of the host's peer addresses.
       "addresses": ["192.0.2.1"],
-      // "client" for a host without etcd. Only server hosts count for the quorum.
+      // "client" for a host without etcd. Only server hosts count towards quorum.
       "mode": "server",
-      // The rest can be left out if these are the values.
+      // The remaining keys are optional and show their defaults.
       "dataDirectory": "/data/pgedge/control-plane",
       "ports": { "api": 3000, "etcdClient": 2379, "etcdPeer": 2380 },
       // /etc/machine-id in quotes: scripts then refuse to run on another machine.
@@ -34,6 +36,6 @@ export const exampleInventory = `{
     { "id": "host-2", "addresses": ["192.0.2.2"], "mode": "server" },
     { "id": "host-3", "addresses": ["192.0.2.3"], "mode": "server" }
   ]
-  // At an incident, name the lost hosts: plan compile inventory.json --lost host-2,host-3
+  // During an incident, name the lost hosts: plan compile inventory.json --lost host-2,host-3
 }
 `;

@@ -1,11 +1,13 @@
-// What a source says about the hosts of a cluster. What it does not say is left out, and becomes a question.
+// What an API or a file reports about a cluster. Missing values become placeholders in the inventory.
 
 import type { HostMode } from '../cluster/hosts.ts';
 
-/** What one source says about one host. */
+/** What one source reports about one host. */
 export interface HostFacts {
   readonly id?: string;
   readonly addresses?: readonly string[];
+  /** The subset of the addresses that etcd uses. */
+  readonly peerAddresses?: readonly string[];
   readonly mode?: HostMode;
   readonly dataDirectory?: string;
   readonly apiPort?: number;
@@ -15,17 +17,18 @@ export interface HostFacts {
   readonly serviceKey?: string;
   /** Id of its Swarm node. */
   readonly node?: string;
-  /** Remarks for people, each a sentence. */
+  /** Sentences for the host's notes. */
   readonly remarks?: readonly string[];
 }
 
-/** What one source says. */
+/** What one source reports about the cluster. */
 export interface Facts {
-  /** How people know it: an address or the name of a file. */
+  /** A URL or a file name, for messages. */
   readonly source: string;
   /** Whether it lists the hosts of the cluster, or only what was deployed. */
   readonly authority: 'cluster' | 'stack';
   readonly hosts: readonly HostFacts[];
+  readonly orchestrator?: 'swarm' | 'systemd';
   readonly clusterId?: string;
   readonly version?: string;
   readonly scheme?: 'http' | 'https';

@@ -1,10 +1,10 @@
-// The answer of GET /v1/hosts -> facts. Both generations of the API: before and since 0.7.
+// Reads the response of GET /v1/hosts, in the formats before and since Control Plane 0.7.
 
 import * as z from 'zod';
 import type { Facts, HostFacts } from './facts.ts';
 
-/** A host record: of either generation, with more fields than these. */
-const record = z.looseObject({
+/** The fields of a host entry that the inventory needs. */
+const hostEntry = z.looseObject({
   id: z.string().min(1),
   orchestrator: z.string().optional(),
   data_dir: z.string().min(1).optional(),
@@ -16,37 +16,38 @@ const record = z.looseObject({
   ipv4_address: z.string().optional(),
 });
 
-/** Up to 0.4 the answer was the list alone. */
-const answer = z.union([
-  z.looseObject({ hosts: z.array(record).min(1) }),
+/** Up to 0.4 the response was a bare array. */
+const hostsResponse = z.union([
+  z.looseObject({ hosts: z.array(hostEntry).min(1) }),
   z
-    .array(record)
+    .array(hostEntry)
     .min(1)
     .transform((hosts) => ({ hosts })),
 ]);
 
-/** The facts in an answer, or why it is none. */
+/** The facts in a response, or the reason why it is invalid. */
 export function readHostFacts(value: unknown, source: string): Facts | string {
-  const read = answer.safeParse(value);
+  const read = hostsResponse.safeParse(value);
   if (!read.success) return 'it is not the list of hosts that GET /v1/hosts returns';
-  const others = read.data.hosts.filter(({ orchestrator = 'swarm' }) => orchestrator !== 'swarm');
-  const [other] = others;
-  if (other !== undefined) {
-    return `${other.id} runs under ${other.orchestrator}, and plan supports Docker Swarm only`;
+  const { hosts } = read.data;
+  const reported = [...new Set(hosts.map((host) => host.orchestrator ?? 'swarm'))].join(' and ');
+  if (reported !== 'swarm' && reported !== 'systemd') {
+    return `the hosts use ${reported}, but all must use either swarm or systemd`;
   }
-  return { source, authority: 'cluster', hosts: read.data.hosts.map(factsOf) };
+  return { source, authority: 'cluster', orchestrator: reported, hosts: hosts.map(readHostEntry) };
 }
 
-function factsOf(host: z.output<typeof record>): HostFacts {
+function readHostEntry(host: z.output<typeof hostEntry>): HostFacts {
   const { id, data_dir, etcd_mode, ipv4_address, cohort, status } = host;
-  const listed = [...(host.peer_addresses ?? []), ...(host.client_addresses ?? [])];
-  const addresses = [...new Set(listed.length > 0 ? listed : [ipv4_address ?? ''])].filter(
-    (address) => address !== '',
+  const peerAddresses = (host.peer_addresses ?? [ipv4_address ?? '']).filter(Boolean);
+  const addresses = [...new Set([...peerAddresses, ...(host.client_addresses ?? [])])].filter(
+    Boolean,
   );
   const state = status?.state;
   return {
     id,
     ...(addresses.length === 0 ? {} : { addresses }),
+    ...(peerAddresses.length === 0 ? {} : { peerAddresses }),
     ...(etcd_mode === undefined ? {} : { mode: etcd_mode }),
     ...(data_dir === undefined ? {} : { dataDirectory: data_dir }),
     ...(cohort?.member_id === undefined ? {} : { node: cohort.member_id }),

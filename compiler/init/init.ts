@@ -1,4 +1,4 @@
-// A running cluster, a saved answer or a stack file -> an inventory that nobody has to type.
+// Generates an inventory from a running cluster, a saved API response or a stack file.
 
 import { closeSync, openSync, unlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -10,14 +10,14 @@ import { parseInventory } from '../inventory/parse.ts';
 import { inventorySchema } from '../inventory/schema.ts';
 import { getErrorCode, getErrorMessage, inputName, readInput } from '../io/read.ts';
 import { type Access, readApiFacts } from './api.ts';
-import { listChanges } from './changes.ts';
+import { compareWithCluster } from './changes.ts';
 import { exampleInventory } from './example.ts';
 import type { Facts } from './facts.ts';
 import { readHostFacts } from './hosts.ts';
 import { buildInventory } from './merge.ts';
 import { readStackFacts } from './stack.ts';
 
-/** Where to learn from, and where to write. Without any source, the example is written. */
+/** The sources and the output file. Without any source, the example is written. */
 export interface InitRequest {
   readonly api: Access | null;
   readonly hostsFile: string | null;
@@ -31,34 +31,34 @@ export interface InitRequest {
 /** What was written. */
 export interface Written {
   readonly file: string;
-  /** The JSON Schema next to it, if it was not there. */
+  /** The JSON Schema next to it, unless that already existed. */
   readonly schema: string | null;
   readonly hosts: number;
-  /** What has still to be answered, in the order of the file. */
+  /** The placeholders, in file order. */
   readonly questions: readonly Diagnostic[];
 }
 
-/** `exit`: 0 written, 1 written with problems or a source has problems, 2 could not. */
-export interface Init {
+/** `exit`: 0 written, 1 written with problems or invalid source, 2 could not run. */
+export interface InitResult {
   readonly exit: 0 | 1 | 2;
   readonly diagnostics: readonly Diagnostic[];
   readonly sources: ReadonlyMap<string, string>;
   readonly result: Written | null;
 }
 
-/** Writes an inventory, unless there is a file of this name. */
-export async function initInventory(request: InitRequest): Promise<Init> {
+/** Writes an inventory, unless the file already exists. */
+export async function initInventory(request: InitRequest): Promise<InitResult> {
   const { out } = request;
-  if (exists(out)) return failed(2, [taken(out)]);
+  if (exists(out)) return createFailure(2, [reportExistingFile(out)]);
   const around = findEnclosingBundle(out);
-  if (around !== null) return failed(2, [inside(out, around)]);
+  if (around !== null) return createFailure(2, [reportInsideBundle(out, around)]);
   const sources = new Map<string, string>();
-  const learned = await learn(request, sources);
-  const problems = learned.flatMap((each) => ('problems' in each ? each.problems : []));
-  const facts = learned.flatMap((each) => ('problems' in each ? [] : [each]));
+  const results = await readSources(request, sources);
+  const problems = results.flatMap((each) => ('problems' in each ? each.problems : []));
+  const facts = results.flatMap((each) => ('problems' in each ? [] : [each]));
   if (problems.length > 0) {
-    const could = problems.every(({ code }) => code === 'INIT002' || code === 'INIT003');
-    return { ...failed(could ? 1 : 2, problems), sources };
+    const isInvalidSource = problems.every(({ code }) => code === 'INIT002' || code === 'INIT003');
+    return { ...createFailure(isInvalidSource ? 1 : 2, problems), sources };
   }
   const inventory = facts.length === 0 ? null : buildInventory(facts, request);
   const text = inventory === null ? exampleInventory : `${JSON.stringify(inventory, null, 2)}\n`;
@@ -66,9 +66,11 @@ export async function initInventory(request: InitRequest): Promise<Init> {
   const questions = parsed.diagnostics.filter(({ code }) => code === 'INV061');
   const diagnostics = parsed.diagnostics.filter(({ code }) => code !== 'INV061');
   try {
-    create(out, text);
+    createFile(out, text);
   } catch (error) {
-    return failed(2, [getErrorCode(error) === 'EEXIST' ? taken(out) : unwritable(out, error)]);
+    return createFailure(2, [
+      getErrorCode(error) === 'EEXIST' ? reportExistingFile(out) : reportWriteError(out, error),
+    ]);
   }
   sources.set(out, text);
   const schema = writeSchema(join(dirname(out), 'inventory.schema.json'));
@@ -77,22 +79,27 @@ export async function initInventory(request: InitRequest): Promise<Init> {
   return { exit: hasErrors(diagnostics) ? 1 : 0, diagnostics, sources, result };
 }
 
-/** What an inventory says of the cluster that is no longer so. `exit`: 0 nothing, 1 something, 2 could not. */
+/** Checks an inventory against the cluster. `exit`: 0 no differences, 1 differences, 2 could not run. */
 export async function compareInventory(request: InitRequest, given: string) {
   const text = await readInput(given);
-  if (typeof text !== 'string') return failed(2, [text]);
+  if (typeof text !== 'string') return createFailure(2, [text]);
   const file = inputName(given);
   const parsed = parseInventory(text, file);
   const sources = new Map([[file, text]]);
-  if (!parsed.ok) return { ...failed(1, parsed.diagnostics), sources };
-  const [learned] = await learn(request, sources);
-  if (learned === undefined || 'problems' in learned) return failed(2, learned?.problems ?? []);
-  const diagnostics = listChanges(file, parsed.inventory.hosts, learned.hosts);
+  if (!parsed.ok) return { ...createFailure(1, parsed.diagnostics), sources };
+  const [facts] = await readSources(request, sources);
+  if (facts === undefined || 'problems' in facts)
+    return { ...createFailure(2, facts?.problems ?? []), sources };
+  const { differences, notCompared } = compareWithCluster(parsed.inventory, facts);
+  const why = 'A bundle compiled from this inventory does not match the cluster.';
+  const remedy = 'Correct the inventory, then compile and review a new bundle.';
   return {
-    exit: diagnostics.length === 0 ? 0 : 1,
-    diagnostics,
+    exit: differences.length === 0 ? 0 : 1,
+    diagnostics: differences.map((what) =>
+      createDiagnostic('INIT006', file, { what, why, remedy }),
+    ),
     sources,
-    result: { file },
+    result: { file, notCompared },
   } as const;
 }
 
@@ -100,7 +107,7 @@ interface Problems {
   readonly problems: readonly Diagnostic[];
 }
 
-async function learn(
+async function readSources(
   { api, hostsFile, stackFile }: InitRequest,
   sources: Map<string, string>,
 ): Promise<readonly (Facts | Problems)[]> {
@@ -111,12 +118,12 @@ async function learn(
       'what' in facts ? { problems: [createDiagnostic('INIT001', api.url.origin, facts)] } : facts,
     );
   }
-  if (hostsFile !== null) all.push(await fromFile(hostsFile, sources, hostsIn));
-  if (stackFile !== null) all.push(await fromFile(stackFile, sources, stackIn));
+  if (hostsFile !== null) all.push(await readSourceFile(hostsFile, sources, parseHostsFile));
+  if (stackFile !== null) all.push(await readSourceFile(stackFile, sources, parseStackFile));
   return all;
 }
 
-async function fromFile(
+async function readSourceFile(
   given: string,
   sources: Map<string, string>,
   read: (text: string, file: string) => Facts | Problems,
@@ -128,44 +135,44 @@ async function fromFile(
   return read(text, file);
 }
 
-function hostsIn(given: string, file: string): Facts | Problems {
+function parseHostsFile(given: string, file: string): Facts | Problems {
   // "curl -i" saves the header, too.
   const text = given.replace(/^HTTP\/.*?\n\n/su, '');
-  const words = {
-    why: 'The hosts of the cluster are not known without it.',
-    // No command that writes to this file: it may be something else that is still needed.
+  const message = {
+    why: 'The inventory is built from the list of hosts.',
+    // Never suggest overwriting the file: the user may have passed the wrong one.
     remedy: /(?:^|\{)\s*"?services"?\s*:/mu.test(text)
       ? `This looks like a stack file. Use: --from-stack ${quoteShellWord(file)}`
-      : 'Save the answer to a new file: curl --fail http://HOST:3000/v1/hosts >NEW_FILE',
+      : 'Save the response to a new file: curl --fail http://HOST:3000/v1/hosts >NEW_FILE',
   };
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (error) {
     const what = text.trim() === '' ? 'the file is empty' : `not JSON: ${getErrorMessage(error)}`;
-    return { problems: [createDiagnostic('INIT002', file, { what, ...words })] };
+    return { problems: [createDiagnostic('INIT002', file, { what, ...message })] };
   }
   const facts = readHostFacts(value, file);
   if (typeof facts !== 'string') return facts;
   return {
     problems: [
-      createDiagnostic('INIT002', file, { what: `this cannot be used: ${facts}`, ...words }),
+      createDiagnostic('INIT002', file, { what: `invalid host list: ${facts}`, ...message }),
     ],
   };
 }
 
-function stackIn(text: string, file: string): Facts | Problems {
+function parseStackFile(text: string, file: string): Facts | Problems {
   const facts = readStackFacts(text, file);
   if (!Array.isArray(facts)) return facts as Facts;
   return {
-    problems: facts.map(({ position, ...words }) =>
-      createDiagnostic('INIT003', [file, position], words),
+    problems: facts.map(({ position, ...message }) =>
+      createDiagnostic('INIT003', [file, position], message),
     ),
   };
 }
 
-/** Writes a new file, never over one that has appeared in between, and complete or not at all. */
-function create(file: string, text: string): void {
+/** Fails if the file exists, and leaves no partial file behind. */
+function createFile(file: string, text: string): void {
   const descriptor = openSync(file, 'wx');
   try {
     writeFileSync(descriptor, text);
@@ -177,33 +184,33 @@ function create(file: string, text: string): void {
   }
 }
 
-/** For editors. A file that is there stays as it is; and nobody needs this one. */
+/** The schema only helps editors, so an existing file or a write error is ignored. */
 function writeSchema(file: string): string | null {
   try {
-    create(file, `${JSON.stringify(inventorySchema(), null, 2)}\n`);
+    createFile(file, `${JSON.stringify(inventorySchema(), null, 2)}\n`);
     return file;
   } catch {
     return null;
   }
 }
 
-function taken(file: string): Diagnostic {
+function reportExistingFile(file: string): Diagnostic {
   return createDiagnostic('INIT004', file, {
-    what: `${file} is already there`,
+    what: `${file} already exists`,
     why: '"plan init" never overwrites a file.',
     remedy: 'Move it, or write to another file: --out FILE.',
   });
 }
 
-function inside(file: string, bundle: string): Diagnostic {
+function reportInsideBundle(file: string, bundle: string): Diagnostic {
   return createDiagnostic('INIT005', file, {
-    what: `${file} would be inside of the bundle ${bundle}`,
-    why: 'That bundle would no longer be as reviewed.',
+    what: `${file} would be inside the bundle ${bundle}`,
+    why: 'That bundle would no longer match its review.',
     remedy: 'Write to a file outside of it: --out FILE.',
   });
 }
 
-function unwritable(file: string, error: unknown): Diagnostic {
+function reportWriteError(file: string, error: unknown): Diagnostic {
   return createDiagnostic('INIT005', file, {
     what: `the inventory cannot be written: ${getErrorMessage(error)}`,
     why: 'No file was changed.',
@@ -211,6 +218,9 @@ function unwritable(file: string, error: unknown): Diagnostic {
   });
 }
 
-function failed(exit: 1 | 2, diagnostics: readonly Diagnostic[]): Init {
+function createFailure(
+  exit: 1 | 2,
+  diagnostics: readonly Diagnostic[],
+): InitResult & { readonly result: null } {
   return { exit, diagnostics, sources: new Map(), result: null };
 }

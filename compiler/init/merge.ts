@@ -1,13 +1,13 @@
-// Facts of several sources -> the value of an inventory. What none says, or two say differently, stands
-// as an open question. Every question can be answered without a Swarm leader and without the API.
+// Merges the facts of several sources into an inventory. Missing or conflicting values become placeholders,
+// with hints that work without the API and without a Swarm leader.
 
 import { compareIds } from '../cluster/hosts.ts';
 import { quoteShellWord } from '../inventory/file-type.ts';
 import { createPlaceholder, getPlaceholderHint } from '../inventory/placeholder.ts';
 import type { Facts, HostFacts } from './facts.ts';
 
-/** What the person who runs it says. */
-export interface Given {
+/** Values from the command line. */
+export interface InventoryOptions {
   readonly cluster: string | null;
   /** Such as `plan init 0.1.0`. */
   readonly writtenBy: string;
@@ -16,47 +16,61 @@ export interface Given {
 /** The inventory, as JSON. */
 export function buildInventory(
   sources: readonly Facts[],
-  given: Given,
+  given: InventoryOptions,
 ): { readonly hosts: readonly unknown[] } & Readonly<Record<string, unknown>> {
-  const hosts = hostsOf(sources);
-  const scheme = agreed(sources, 'scheme', 'is the API reached by http or by https?');
+  const hosts = groupByHost(sources);
+  const orchestrator = mergeFact(sources, 'orchestrator', null);
+  const hint = orchestrator === 'systemd' ? hintForSystemd : hintForSwarm;
+  const scheme = mergeFact(sources, 'scheme', 'does the API use http or https?');
   const certificates = {
-    caCert: agreed(sources, 'caCert', inspect('PGEDGE_HTTP__CA_CERT', onHost)),
-    clientCert: agreed(sources, 'clientCert', inspect('PGEDGE_HTTP__CLIENT_CERT', onHost)),
-    clientKey: agreed(sources, 'clientKey', inspect('PGEDGE_HTTP__CLIENT_KEY', onHost)),
+    caCert: mergeFact(sources, 'caCert', hint('PGEDGE_HTTP__CA_CERT')),
+    clientCert: mergeFact(sources, 'clientCert', hint('PGEDGE_HTTP__CLIENT_CERT')),
+    clientKey: mergeFact(sources, 'clientKey', hint('PGEDGE_HTTP__CLIENT_KEY')),
   };
-  const dockerSocket = agreed(sources, 'dockerSocket', null);
+  const dockerSocket = mergeFact(sources, 'dockerSocket', null);
+  const swarm = {
+    stack: createPlaceholder(
+      'on a server host: docker ps --all (a Control Plane container is named STACK_HOST.1.ID)',
+    ),
+    ...(dockerSocket === null ? {} : { dockerSocket }),
+  };
   return {
     $schema: './inventory.schema.json',
-    cluster: given.cluster ?? clusterName(sources),
-    notes: notesOf(sources, hosts, given),
-    swarm: {
-      stack: createPlaceholder(
-        'on a server host: docker ps --all (a Control Plane container is named STACK_HOST.1.ID)',
-      ),
-      ...(dockerSocket === null ? {} : { dockerSocket }),
-    },
+    cluster: given.cluster ?? chooseClusterName(sources),
+    notes: buildNotes(sources, hosts, given),
+    ...(orchestrator === 'swarm' || orchestrator === null ? {} : { orchestrator }),
+    ...(orchestrator === 'systemd' ? {} : { swarm }),
     api: { scheme, ...(scheme === 'https' ? certificates : {}) },
-    hosts: hosts.map(({ all }) => hostFrom(all)),
+    hosts: hosts.map(({ all }) => buildHost(all, hint)),
   };
 }
 
-const onHost = 'the path on the host: Source in Mounts';
+/** Tells the user where to find a setting. Paths have no default. */
+type Hint = (variable: string, fallback?: string | number) => string;
 
-/** Where a setting of the Control Plane is found while its container is stopped, too. */
-function inspect(variable: string, otherwise: string): string {
-  const key = variable.replace('PGEDGE_', '').replaceAll('__', '.').toLowerCase();
-  return `on the host: docker inspect CONTAINER (${variable} in Env, or ${key} in its config file; ${otherwise})`;
+const hintForSwarm: Hint = (variable, fallback) => {
+  const note =
+    fallback === undefined ? 'use the host path, Source in Mounts' : `default ${fallback}`;
+  return `on the host: docker inspect CONTAINER (${variable} in Env, or ${toConfigKey(variable)} in its config file; ${note})`;
+};
+
+const hintForSystemd: Hint = (variable, fallback) => {
+  const note = fallback === undefined ? '' : `; default ${fallback}`;
+  return `on the host: cat /etc/pgedge-control-plane/config.json (${toConfigKey(variable)}, unless the unit sets ${variable}${note})`;
+};
+
+function toConfigKey(variable: string): string {
+  return variable.replace('PGEDGE_', '').replaceAll('__', '.').toLowerCase();
 }
 
-/** What one host is called, and what each source says about it. */
-interface Merged {
+/** What each source reports about one host. */
+interface HostGroup {
   readonly id: string | null;
   readonly all: readonly (HostFacts & { readonly source: string })[];
 }
 
 /** The hosts of the cluster if a source lists them, else those of the stack; in the order of ids. */
-function hostsOf(sources: readonly Facts[]): readonly Merged[] {
+function groupByHost(sources: readonly Facts[]): readonly HostGroup[] {
   const all = sources.flatMap(({ source, authority, hosts }) =>
     hosts.map((host) => ({ ...host, source, authority })),
   );
@@ -69,13 +83,13 @@ function hostsOf(sources: readonly Facts[]): readonly Merged[] {
   return [...named, ...nameless.map((host) => ({ id: null, all: [host] }))];
 }
 
-function hostFrom(all: Merged['all']): unknown {
-  const id = agreed(all, 'id', inspect('PGEDGE_HOST_ID', 'if neither is there: hostname -s'));
+function buildHost(all: HostGroup['all'], hint: Hint): unknown {
+  const id = mergeFact(all, 'id', hint('PGEDGE_HOST_ID', 'hostname -s'));
   const key = all.find(({ serviceKey }) => serviceKey !== undefined)?.serviceKey;
   const node = all.find((host) => host.node !== undefined)?.node;
-  const directory = agreed(all, 'dataDirectory', inspect('PGEDGE_DATA_DIR', onHost));
+  const directory = mergeFact(all, 'dataDirectory', hint('PGEDGE_DATA_DIR'));
   const here = 'on the host: hostname -I (the address by which the others reach it)';
-  const addresses = agreed(
+  const addresses = mergeFact(
     all,
     'addresses',
     node === undefined
@@ -83,16 +97,16 @@ function hostFrom(all: Merged['all']): unknown {
       : `${here}, or on a Swarm manager: docker info --format '{{json .Swarm.RemoteManagers}}' (Addr of ${quoteShellWord(node)})`,
   );
   const known = getPlaceholderHint(directory) === null ? directory : 'DATA_DIRECTORY';
-  const mode = agreed(
+  const mode = mergeFact(
     all,
     'mode',
-    `on the host: ls -d ${quoteShellWord(`${known}/etcd/member`)} (server if it is there, client if it is not)`,
+    `on the host: ls -d ${quoteShellWord(`${known}/etcd/member`)} (server if it exists, otherwise client)`,
   );
-  const port = (fact: keyof HostFacts, variable: string, standard: number) => {
+  const port = (fact: keyof HostFacts, variable: string, fallback: number) => {
     // A client host runs no etcd, so nobody is asked for its ports.
     const isNeeded = mode !== 'client' || fact === 'apiPort';
-    const how = isNeeded ? inspect(variable, `${standard} if neither is there`) : null;
-    return agreed(all, fact, how) ?? undefined;
+    const how = isNeeded ? hint(variable, fallback) : null;
+    return mergeFact(all, fact, how) ?? undefined;
   };
   const remarks = all.flatMap((host) => host.remarks ?? []);
   return {
@@ -120,8 +134,8 @@ function hostFrom(all: Merged['all']): unknown {
   };
 }
 
-/** The fact on which all sources agree that know it. Otherwise a question, which names both if two differ. */
-function agreed<Source extends { readonly source: string }, Key extends keyof Source>(
+/** The value that the sources agree on, or a placeholder if it is missing or they conflict. */
+function mergeFact<Source extends { readonly source: string }, Key extends keyof Source>(
   sources: readonly Source[],
   key: Key,
   how: string | null,
@@ -129,14 +143,14 @@ function agreed<Source extends { readonly source: string }, Key extends keyof So
   const said = sources.filter((source) => source[key] !== undefined);
   const different = new Map(said.map((source) => [JSON.stringify(source[key]), source]));
   if (different.size > 1) {
-    const words = [...different].map(([text, { source }]) => `${source} says ${text}`);
-    return createPlaceholder(`${words.join(', ')}: which is right?`);
+    const claims = [...different].map(([text, { source }]) => `${source} says ${text}`);
+    return createPlaceholder(`${claims.join(', ')}: which is right?`);
   }
   return said[0]?.[key] ?? (how === null ? null : createPlaceholder(how));
 }
 
-/** The id of the cluster, unless it is one that nobody chose. */
-function clusterName(sources: readonly Facts[]): string {
+/** Uses the cluster ID unless it is a generated UUID or not a valid name. */
+function chooseClusterName(sources: readonly Facts[]): string {
   const ids = new Set(sources.flatMap(({ clusterId }) => clusterId ?? []));
   const [id] = ids;
   const chosen =
@@ -147,19 +161,19 @@ function clusterName(sources: readonly Facts[]): string {
   return createPlaceholder('choose a name: at most 40 lower-case letters, digits and hyphens');
 }
 
-function notesOf(
+function buildNotes(
   sources: readonly Facts[],
-  hosts: readonly Merged[],
-  { writtenBy }: Given,
+  hosts: readonly HostGroup[],
+  { writtenBy }: InventoryOptions,
 ): string {
   const names = sources.map(({ source, version }) => {
     return version === undefined ? source : `${source} (Control Plane ${version})`;
   });
   const written = `Written by ${writtenBy} from ${names.join(' and ')}.`;
-  const members = new Set(hosts.map(({ id }) => id));
+  const hostIds = new Set(hosts.map(({ id }) => id));
   const absent = sources.flatMap((source) =>
     source.hosts.flatMap(({ id }) =>
-      id === undefined || members.has(id) ? [] : [`${id} of ${source.source}`],
+      id === undefined || hostIds.has(id) ? [] : [`${id} of ${source.source}`],
     ),
   );
   return absent.length === 0 ? written : `${written}\nNot in the cluster: ${absent.join(', ')}.`;

@@ -131,7 +131,7 @@ function answered(text: string): string {
   return text
     .replace(/"stack": "\?\?.*"/u, '"stack": "control-plane"')
     .replace(/"\?\? on the host: cat \/etc\/machine-id.*"/gu, () => `"${ids.shift()}"`)
-    .replace(/\?\? on the host: docker inspect .*; (\d+) if neither is there\)/gu, '$1');
+    .replace(/\?\? on the host: docker inspect .*; default (\d+)\)/gu, '$1');
 }
 
 describe('from an API', () => {
@@ -202,7 +202,8 @@ describe('from an API', () => {
     };
     expect(await check(listed.hosts)).toEqual({
       status: 0,
-      stdout: 'check.json: nothing has changed in the cluster\n',
+      stdout:
+        'check.json: no differences found\nCould not compare: ports.api, ports.etcdClient, ports.etcdPeer, service\n',
       stderr: '',
     });
     const [first, second, third] = listed.hosts;
@@ -213,12 +214,12 @@ describe('from an API', () => {
       { ...third, id: 'host-4' },
     ];
     const { status, stdout, stderr } = await check(changed);
-    expect([status, stdout]).toEqual([1, '']);
+    expect([status, stdout]).toEqual([1, expect.stringMatching(/^Could not compare: /u)]);
     expect(stderr.match(/(?<=error\[INIT006\]: ).*/gu)).toEqual([
-      'host-4 is in the cluster, and not in check.json',
-      'host-2 has mode client in the cluster, not server',
-      'host-2 has dataDirectory /srv in the cluster, not /data/cp',
-      'host-2 has addresses 10.0.9.2 in the cluster, not 10.0.0.2',
+      'host-4 is in the cluster but not in the inventory',
+      'host-2: mode is client in the cluster but server in the inventory',
+      'host-2: dataDirectory is /srv in the cluster but /data/cp in the inventory',
+      'host-2: addresses[0] is 10.0.9.2 in the cluster but 10.0.0.2 in the inventory',
       'host-3 is no longer in the cluster',
     ]);
     expect(await check([])).toMatchObject({ status: 2, stdout: '' });
@@ -273,7 +274,7 @@ describe('from an API', () => {
   });
 
   test.each([
-    ['of another certificate', 'client.crt', 'server.key', /does not belong to the certificate/u],
+    ['of another certificate', 'client.crt', 'server.key', /does not match the certificate/u],
     ['that is encrypted', 'client.crt', 'encrypted.key', /is encrypted\n(.*\n)*.*openssl pkey/u],
     ['swapped with its certificate', 'client.key', 'client.crt', /files are swapped/u],
     ['that is incomplete', 'client.crt', 'cut.key', /cannot be read/u],
@@ -322,8 +323,8 @@ describe('from an API', () => {
     const problem = await readApiFacts({ url, certificates: {}, limit: 500 });
     expect(performance.now() - began).toBeLessThan(20_000);
     expect(problem).toMatchObject({
-      what: `${url.href}v1/hosts gave no answer in 0.5 s, although it accepted the connection`,
-      why: 'An API without a quorum behaves like this.',
+      what: `${url.href}v1/hosts timed out after 0.5 s, although it accepted the connection`,
+      why: 'The API hangs when etcd has no quorum.',
     });
   });
 
@@ -393,7 +394,7 @@ describe('from files', () => {
     writeFileSync(join(place, 'page.json'), '<html>');
     const page = plan(['init', '--from-hosts', 'page.json', '--out', 'no.json']);
     expect(page.stderr).toMatch(/ do: .* >NEW_FILE\n/u);
-    expect(ran.stderr).toMatch(/broken\.yaml:3:1: error\[INIT003\]: not YAML/u);
+    expect(ran.stderr).toMatch(/broken\.yaml:3:1: error\[INIT003\]: invalid YAML/u);
     expect(() => read('no.json')).toThrow();
     expect(plan(['init', '--from-stack', 'nowhere.yaml', '--out', 'no.json']).status).toBe(2);
   });
@@ -431,7 +432,7 @@ describe('nothing is overwritten', () => {
     writeFileSync(join(place, 'kept/inventory.json'), 'mine');
     const ran = plan([...args, 'kept/inventory.json']);
     expect(ran.status).toBe(2);
-    expect(ran.stderr).toContain('error[INIT004]: kept/inventory.json is already there');
+    expect(ran.stderr).toContain('error[INIT004]: kept/inventory.json already exists');
     expect(read('kept/inventory.json')).toBe('mine');
     symlinkSync('elsewhere', join(place, 'kept/link.json'));
     expect(plan([...args, 'kept/link.json']).stderr).toContain('INIT004');
@@ -450,18 +451,18 @@ describe('nothing is overwritten', () => {
 describe('usage', () => {
   test.each<readonly [string, readonly string[], RegExp]>([
     ['no source', [], /at least one of/u],
-    ['an example from a file', ['--example', '--from-hosts', 'x'], /--example stands alone/u],
+    ['an example from a file', ['--example', '--from-hosts', 'x'], /--example cannot be combined/u],
     ['no scheme', ['--from', 'host-1:3000'], /such as http:\/\/host-1:3000/u],
     ['no address', ['--from', 'host 1'], /such as http:\/\/host-1:3000/u],
     [
       'a path',
       ['--from', 'http://h:3000/v1/databases'],
-      /takes the address alone, such as http:\/\/h:3000/u,
+      /takes only scheme, host and port, such as http:\/\/h:3000/u,
     ],
-    ['a password', ['--from', 'http://a:b@h:3000'], /takes the address alone/u],
-    ['certificates over http', ['--from', 'http://h', '--cacert', 'ca.crt'], /begins with https/u],
-    ['certificates for nothing', ['--from-hosts', 'x', '--cacert', 'ca.crt'], /are for --from/u],
-    ['half a pair', ['--from', 'https://h', '--cert', 'client.crt'], /belong together/u],
+    ['a password', ['--from', 'http://a:b@h:3000'], /takes only scheme, host and port/u],
+    ['certificates over http', ['--from', 'http://h', '--cacert', 'ca.crt'], /require an https/u],
+    ['certificates for nothing', ['--from-hosts', 'x', '--cacert', 'ca.crt'], /require --from/u],
+    ['half a pair', ['--from', 'https://h', '--cert', 'client.crt'], /used together/u],
     ['no such certificate', ['--from', 'https://h', '--cacert', 'nowhere'], /cannot be read/u],
     ['no certificate', ['--from', 'https://h', '--cacert', 'package.json'], /is not in PEM/u],
     ['a bad name', ['--from', 'http://h', '--cluster', 'A b'], /lower-case letters/u],

@@ -1,4 +1,4 @@
-// Recorded answers of the API and stack files -> facts -> an inventory.
+// Builds inventories from recorded API responses and stack files.
 
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
@@ -54,13 +54,13 @@ describe('GET /v1/hosts', () => {
       dataDirectory: '/data/cp',
     });
     expect(questions).toContain(
-      'hosts[0].mode: Answer it: on the host: ls -d /data/cp/etcd/member (server if it is there, client if it is not)',
+      'hosts[0].mode: Answer it: on the host: ls -d /data/cp/etcd/member (server if it exists, otherwise client)',
     );
     expect(questions).toContain(
       'hosts[1].machineId: Answer it: on the host: cat /etc/machine-id (or null without quotes: then only the addresses are checked)',
     );
     expect(questions).toContain(
-      'hosts[1].ports.etcdPeer: Answer it: on the host: docker inspect CONTAINER (PGEDGE_ETCD_SERVER__PEER_PORT in Env, or etcd_server.peer_port in its config file; 2380 if neither is there)',
+      'hosts[1].ports.etcdPeer: Answer it: on the host: docker inspect CONTAINER (PGEDGE_ETCD_SERVER__PEER_PORT in Env, or etcd_server.peer_port in its config file; default 2380)',
     );
     expect(questions.filter((each) => each.startsWith('swarm.stack'))).toEqual([
       expect.stringContaining('docker ps --all'),
@@ -106,6 +106,16 @@ describe('GET /v1/hosts', () => {
     });
   });
 
+  test('systemd is detected, and no hint mentions Docker', () => {
+    const host = { id: 'h', orchestrator: 'systemd', peer_addresses: ['fd00::1'] };
+    const { value, questions, diagnostics } = merged({ ...hosts([host]), scheme: 'https' });
+    expect(value.orchestrator).toBe('systemd');
+    expect(JSON.stringify(value)).not.toMatch(/docker|swarm|container/iu);
+    expect(questions.join('\n')).toContain('config.json (etcd_server.peer_port, unless');
+    expect(diagnostics.filter(({ code }) => code !== 'INV061')).toEqual([]);
+    expect(merged(hosts([host]), stack(stackText())).questions[0]).toMatch(/^orchestrator: /u);
+  });
+
   test('a list alone, as old versions answered; an unknown mode is a question', () => {
     const { questions } = merged(hosts([{ id: 'h', data_dir: '/d/e', etcd_mode: 'observer' }]));
     expect(questions.join('\n')).toMatch(/hosts\[0\]\.addresses\[0\]: .*on the host: hostname -I/u);
@@ -117,7 +127,12 @@ describe('GET /v1/hosts', () => {
     ['no host', { hosts: [] }, /not the list of hosts/u],
     ['something else', { hosts: 'x' }, /not the list of hosts/u],
     ['null', null, /not the list of hosts/u],
-    ['systemd', { hosts: [{ id: 'h', orchestrator: 'systemd' }] }, /h runs under systemd/u],
+    ['an unknown orchestrator', [{ id: 'h', orchestrator: 'nomad' }], /use nomad/u],
+    [
+      'mixed orchestrators',
+      [{ id: 'a' }, { id: 'b', orchestrator: 'systemd' }],
+      /use swarm and systemd/u,
+    ],
   ])('refused: %s', (_, value, want) => {
     expect(readHostFacts(value, 'f')).toMatch(want);
   });
@@ -149,6 +164,15 @@ networks:
     name: host
     external: true
 `;
+}
+
+/** Ten levels, each with nine aliases of the previous one. */
+function nestAliases(wrap: (list: string) => string): string {
+  const levels = Array.from({ length: 10 }, (_, level) => {
+    const list = `[${Array(9).fill(`*a${level}`).join(', ')}]`;
+    return `x${level + 1}: &a${level + 1} ${wrap(list)}`;
+  });
+  return ['x0: &a0 {k: v}', ...levels].join('\n');
 }
 
 describe('a stack file', () => {
@@ -216,7 +240,7 @@ describe('a stack file', () => {
   ])('%s is filled in elsewhere: a question', (line) => {
     const { questions } = merged(stack(stackText(line)));
     expect(questions).toContain(
-      'hosts[0].mode: Answer it: on the host: ls -d /srv/cp/etcd/member (server if it is there, client if it is not)',
+      'hosts[0].mode: Answer it: on the host: ls -d /srv/cp/etcd/member (server if it exists, otherwise client)',
     );
   });
 
@@ -308,28 +332,17 @@ services:
   });
 
   test.each<readonly [string, string, RegExp, number | null]>([
-    ['broken', 'services:\n  a: [1\n', /^not YAML: /u, 3],
-    ['a key twice', 'services: 1\nservices: 2\n', /^not YAML: /u, 2],
-    [
-      'no service',
-      'services:\n  web: {image: nginx}\n',
-      /no service of it is a Control Plane/u,
-      null,
-    ],
-    ['not a mapping', '- 1\n', /no service of it is a Control Plane/u, null],
+    ['broken', 'services:\n  a: [1\n', /^invalid YAML: /u, 3],
+    ['a key twice', 'services: 1\nservices: 2\n', /^invalid YAML: /u, 2],
+    ['no service', 'services:\n  web: {image: nginx}\n', /no Control Plane service found/u, null],
+    ['not a mapping', '- 1\n', /no Control Plane service found/u, null],
     ['empty', '', /^the file is empty$/u, null],
-    [
-      'aliases without end',
-      `a: &a [1,1,1,1,1,1,1,1,1,1]\n${'bcdefgh'
-        .split('')
-        .map((name, i) => {
-          const below = 'abcdefg'.charAt(i);
-          return `${name}: &${name} [${Array.from({ length: 10 }, () => `*${below}`).join(',')}]\n`;
-        })
-        .join('')}`,
-      /no service of it is a Control Plane/u,
-      null,
-    ],
+    ['an undefined anchor', 'services:\n  a:\n    <<: *common\n', /&common is not defined/u, 3],
+    ['an anchor after its alias', 'a: *b\nb: &b 1\n', /&b is not defined/u, 1],
+    ['a circular merge', 'a: &a\n  <<: *a\n', /&a contains an alias to itself/u, 2],
+    ['a merge of a scalar', 'a: &a 1\nb: {<<: *a}\n', /^invalid YAML: Merge/u, null],
+    ['nested lists', nestAliases((list) => list), /aliases expand to more than/u, 6],
+    ['nested merges', nestAliases((list) => `{<<: ${list}}`), /aliases expand to more than/u, 6],
   ])('refused: %s', (_, text, want, line) => {
     const problems = readStackFacts(text, 'f');
     if ('authority' in problems) throw new Error('it was accepted');

@@ -1,0 +1,79 @@
+// Parses YAML, and rejects aliases that cannot be expanded in reasonable time.
+
+import { isAlias, isCollection, isNode, isPair, LineCounter, parseDocument } from 'yaml';
+import type { Position } from '../diagnostics/diagnostic.ts';
+import { getErrorMessage } from '../io/read.ts';
+
+interface YamlError {
+  readonly message: string;
+  readonly position: Position | null;
+}
+
+interface AliasError {
+  readonly message: string;
+  readonly offset: number;
+}
+
+/** Enough for a thousand services that share their settings. */
+const maxAliasedNodes = 200_000;
+
+/** The value of a YAML document with merge keys applied, or its errors. */
+export function parseYaml(
+  text: string,
+): { readonly value: unknown } | { readonly errors: readonly YamlError[] } {
+  const lineCounter = new LineCounter();
+  const document = parseDocument(text, { merge: true, lineCounter, prettyErrors: false });
+  const errors =
+    document.errors.length > 0
+      ? document.errors.map(({ message, pos }) => ({ message, offset: pos[0] }))
+      : checkAliases(document.contents);
+  if (errors.length > 0) {
+    return {
+      errors: errors.map(({ message, offset }) => {
+        const { line, col } = lineCounter.linePos(offset);
+        return { message, position: { line, column: col } };
+      }),
+    };
+  }
+  try {
+    // The library's own limit rejects large legitimate stacks; checkAliases replaces it.
+    return { value: document.toJS({ maxAliasCount: -1 }) };
+  } catch (error) {
+    return { errors: [{ message: getErrorMessage(error), position: null }] };
+  }
+}
+
+/** Finds undefined, circular and excessively nested aliases without expanding any. */
+function checkAliases(root: unknown): readonly AliasError[] {
+  const errors: AliasError[] = [];
+  const anchors = new Map<string, unknown>();
+  const sizes = new Map<unknown, number>();
+  let aliasedNodes = 0;
+
+  function measureAlias(name: string, offset: number): number {
+    const size = sizes.get(anchors.get(name));
+    if (size === undefined) {
+      const problem = anchors.has(name) ? 'contains an alias to itself' : 'is not defined';
+      errors.push({ message: `anchor &${name} ${problem}`, offset });
+      return 0;
+    }
+    aliasedNodes += size;
+    if (aliasedNodes > maxAliasedNodes && errors.length === 0) {
+      errors.push({ message: `aliases expand to more than ${maxAliasedNodes} values`, offset });
+    }
+    return size;
+  }
+
+  function measureNode(node: unknown): number {
+    if (isAlias(node)) return measureAlias(node.source, node.range?.[0] ?? 0);
+    if (isPair(node)) return measureNode(node.key) + measureNode(node.value);
+    if (isNode(node) && node.anchor !== undefined) anchors.set(node.anchor, node);
+    let size = 1;
+    if (isCollection(node)) for (const item of node.items) size += measureNode(item);
+    sizes.set(node, size);
+    return size;
+  }
+
+  measureNode(root);
+  return errors;
+}
