@@ -321,9 +321,6 @@ func (a *app) describeInstance(
 		"version": a.postgresVersion(), "patroni_state": status.PatroniState, "role": status.Role,
 		"pending_restart": false, "patroni_paused": false,
 	}
-	described["spock"] = map[string]any{
-		"version": spockVersion, "read_only": "off", "subscriptions": []any{},
-	}
 	connection := map[string]any{"port": status.Port}
 	if a.settings.older {
 		connection["hostname"] = status.Hostname
