@@ -1,9 +1,23 @@
 #!/usr/bin/env bash
-# Usage: quick-jq.sh ROOT FILE: FILE becomes a command that runs the jq that is unpacked in ROOT, with the
-# libraries there.
+# jq 1.6 takes ten times as long to start as 1.7, and would use most of the time of the fake world. The tests with
+# real etcd and the lab use the installed jq.
+#
+#   quick-jq.sh                  if jq 1.6 is installed, unpack a newer one from Debian into .cache
+#   quick-jq.sh DIRECTORY FILE   if that was done, make FILE the newer jq, with its libraries in DIRECTORY
 set -euo pipefail
-root=$(cd "$1" && pwd)
-loader=$(find "${root}/usr" -name 'ld-linux*' -type f -print -quit)
-printf '#!/bin/bash -p\nexec %q --library-path %q %q "$@"\n' \
-  "${loader}" "${loader%/*}" "${root}/usr/bin/jq" >"$2"
-chmod 755 "$2"
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+cache="${PWD}/.cache/jq-1.7"
+
+if (($# == 0)); then
+  version=$(jq --version)
+  [[ "${version}" == jq-1.6 ]] || exit 0
+  bash test/packages.sh "${cache}" trixie jq libjq1 libonig5 libc6 patchelf libstdc++6 libgcc-s1 \
+    || echo 'Could not download a newer jq. The tests use jq 1.6 and take longer.' >&2
+elif [[ -d "${cache}" ]]; then
+  directory="$1" file="$2"
+  loader=$(find "${cache}/usr" -name 'ld-linux*' -type f -print -quit)
+  mkdir -p "${directory}"
+  cp -L -- "${loader}" "${loader%/*}"/lib{c.so.6,m.so.6,jq.so.1,onig.so.5} "${directory}/"
+  "${loader}" --library-path "${loader%/*}" "${cache}/usr/bin/patchelf" --set-interpreter "${directory}/${loader##*/}" \
+    --force-rpath --set-rpath "${directory}" --output "${file}" "${cache}/usr/bin/jq"
+fi

@@ -18,20 +18,7 @@ fi
 # What is committed of most examples is their pages. The tests run complete bundles.
 export GENERATED="${GENERATED:-${PWD}/.cache/bundles}"
 [[ -n "${BUNDLES_ARE_THERE:-}" ]] || npx tsx test/goldens.ts --bundles "${GENERATED}"
-# jq 1.6 takes ten times as long to start as 1.7: a third of the time of these tests. The test with real
-# etcd and the lab use what is installed.
-version=$(jq --version)
-jq="${PWD}/.cache/jq"
-if [[ "${version}" == 'jq-1.6' ]]; then
-  if bash test/packages.sh "${jq}" trixie jq libjq1 libonig5 libc6; then
-    export QUICK_JQ="${jq}"
-    mkdir -p "${jq}/command"
-    bash test/scripts/quick-jq.sh "${jq}" "${jq}/command/jq"
-    PATH="${jq}/command:${PATH}"
-  else
-    echo 'There is no newer jq. These tests go on with jq 1.6 and take longer.' >&2
-  fi
-fi
+bash test/scripts/quick-jq.sh
 export BATS_LIB_PATH="${PWD}/node_modules"
 if (($# == 0)) || [[ ! -e "${*: -1}" ]]; then
   set -- "$@" test/scripts test/hazards test/monitoring

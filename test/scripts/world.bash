@@ -17,7 +17,7 @@ fi
 # Where its machines can see them. When bats looks for the tests, this copy has not been made yet.
 if [[ -d "${WORLD_SUITE}/bundles" ]]; then GENERATED="${WORLD_SUITE}/bundles"; fi
 WORLD="${BATS_TEST_TMPDIR:-/nowhere}/world"
-export WORLD
+export WORLD WORLD_SHARED="${BATS_RUN_TMPDIR}"
 # /dev/shm of its machines, for the scripts' secrets.
 export WORLD_MEMORY="/dev/shm/plan-world.${BATS_RUN_TMPDIR##*-}.${BATS_SUITE_TEST_NUMBER:-0}-$$"
 
@@ -39,24 +39,22 @@ untraced() {
 }
 
 raise_world() {
-  mkdir -p "${WORLD}"/{disk,pending,faults,processes,tmp} \
-    "${WORLD}"/state/{host,service,node,record,members,users/old,database,spec,job,names,job-end}
-  : >"${WORLD}/journal"
-  printf '0\n' >"${WORLD}/count"
-  printf '100000.00 500.00\n' >"${WORLD}/uptime"
-  printf '00000000-0000-4000-8000-000000000001\n' >"${WORLD}/boot"
-  (
-    untraced
-    name='world'
-    # shellcheck source=test/scripts/world/state.bash
-    source "${WORLD_HOME}/state.bash"
-    # shellcheck source=test/scripts/world/events.bash
-    source "${WORLD_HOME}/events.bash"
-    # shellcheck source=test/scripts/world/docker.bash
-    source "${WORLD_HOME}/docker.bash"
-    found_world
-  )
+  rm -rf -- "${WORLD:?}"
+  in_world build_cluster "${plan}"
+  if [[ -z "${WORLD_INTACT:-}" ]]; then in_world cause_incident; fi
 }
+
+# compile_variant NAME EXAMPLE JQ_FILTER compiles a changed copy of an example's inventory as the bundle NAME,
+# once per test run.
+compile_variant() (
+  local name="$1" example="$2" filter="$3"
+  exec {lock}>"${WORLD_SUITE}/played/${name}.lock"
+  flock "${lock}"
+  if [[ -d "${GENERATED}/${name}" ]]; then return 0; fi
+  cd "${TEST_HOME}/.." || return
+  jq "${filter}" "generated/${example}/inventory.json" >"${BATS_TEST_TMPDIR}/inventory.json"
+  node --import tsx compiler/cli.ts compile "${BATS_TEST_TMPDIR}/inventory.json" --out "${GENERATED}/${name}" --no-lint
+)
 
 # kept COMMAND...: runs it once for all tests of this run; the others get a copy of the world it has
 # made.
@@ -87,291 +85,33 @@ copied() (
   copy_world "$1" "$2"
 )
 
-found_world() {
-  umask 077
-  local id mode api client peer data service state machine sum total generation
-  IFS= read -r sum <"${WORLD_SUITE}/ca/sum"
-  generation="${WORLD_GENERATION:-0.7}"
-  put generation "${generation}"
-  put token "PGEDGE-${sum}-43fd95d275b5d48a4414c0df0b6b8b87"
-  put swarm-id swarm-1
-  put image "ghcr.io/pgedge/control-plane:v0.9.0"
-  if [[ "${generation}" == 0.6 ]]; then put image "ghcr.io/pgedge/control-plane:v0.6.2"; fi
-  RECOVERY=$(jq -r .recovery.host "${plan}")
-  put recovery "${RECOVERY}"
-  put scheme "$(jq -r .cluster.api.scheme "${plan}")"
-  jq -r '.cluster.hosts[] | [.id, .mode, (.ports | .api, .etcdClient, .etcdPeer | tostring),
-    .service, .state // "null", .machineId // "none"] | join(" ")' "${plan}" >"${WORLD}/tmp/hosts"
-  total=no
-  if [[ -n "${WORLD_INTACT:-}" ]]; then
-    sed -i -E 's/ (alive|returning|replaced|gone|lost|null) ([^ ]*)$/ alive \2/' "${WORLD}/tmp/hosts"
-  fi
-  if [[ "$(jq -r '.cluster.hosts[] | select(.id == "'"${RECOVERY}"'") | .state' "${plan}")" == replaced &&
-  -z "${WORLD_INTACT:-}" ]]; then
-    total=yes
-  fi
-  while read -r id mode api client peer service state machine; do
-    mkdir -p "${STATE_DIR}/host/${id}"
-    jq -r --arg id "${id}" '.cluster.hosts[] | select(.id == $id) | .addresses[]' "${plan}" \
-      >"${STATE_DIR}/host/${id}/addresses"
-    data=$(jq -r --arg id "${id}" '.cluster.hosts[] | select(.id == $id) | .dataDirectory' "${plan}")
-    put "host/${id}/mode" "${mode}"
-    put "host/${id}/api-port" "${api}"
-    put "host/${id}/client-port" "${client}"
-    put "host/${id}/peer-port" "${peer}"
-    put "host/${id}/data" "${data}"
-    put "host/${id}/service" "${service}"
-    mkdir -p "${WORLD}/disk/${id}"/{etc,root,var}
-    ln -s /run "${WORLD}/disk/${id}/var/run"
-    cp -- /etc/passwd /etc/group "${WORLD}/disk/${id}/etc/"
-    printf '%s\n' "${machine}" >"${WORLD}/disk/${id}/etc/machine-id"
-    mkdir -p "${WORLD}/disk/${id}/var/lib/docker/swarm"
-    printf '{"LocalAddr":"","RemoteAddr":"","ListenAddr":"0.0.0.0:2377","AdvertiseAddr":"%s","DataPathAddr":"","DefaultAddressPool":null,"SubnetSize":0,"DataPathPort":0,"JoinInProgress":false}\n' \
-      "$(head -n 1 "${STATE_DIR}/host/${id}/addresses")" >"${WORLD}/disk/${id}/var/lib/docker/swarm/docker-state.json"
-    put "host/${id}/state" "${state}"
-    put "record/${id}" "${mode}"
-    put "users/old/host-${id}" "first-secret-of-${id}"
-    found_host "${id}" "${mode}" "${state}" "${total}"
-  done <"${WORLD}/tmp/hosts"
-  mapfile -t HOSTS < <(hosts)
-  while read -r id mode _; do
-    if [[ "${mode}" == server ]]; then add_member old "${id}"; fi
-    make_service "${id}" 1
-    printf 'node.id==nd1x%s\n' "${id//-/}" >"${STATE_DIR}/service/$(service_of "${id}")/constraint"
-    found_task "${id}"
-  done <"${WORLD}/tmp/hosts"
-  if [[ "${total}" == yes ]]; then
-    rm -rf -- "${STATE_DIR}/service" "${STATE_DIR}/node"
-    mkdir -p "${STATE_DIR}/service" "${STATE_DIR}/node"
-  fi
-  found_files
-  if [[ "${WORLD_VARIANT:-}" != 'no database' ]]; then found_database; fi
-}
-
-service_of() {
-  take SERVICE_NAME "host/$1/service"
-  printf '%s\n' "${SERVICE_NAME}"
-}
-
-# found_host ID MODE STATE TOTAL
-found_host() {
-  local id="$1" mode="$2" state="$3" node="nd1x${1//-/}" address role=worker
-  if [[ "${state}" == null ]]; then
-    if [[ "${id}" == "${RECOVERY}" ]]; then state=alive; else state=returning; fi
-    if [[ -n "${WORLD_INTACT:-}" ]]; then state=alive; fi
-  fi
-  put "host/${id}/state" "${state}"
-  take address "host/${id}/addresses"
-  if [[ "${mode}" == server ]]; then role=manager; fi
-  mkdir -p "${STATE_DIR}/node/${node}"
-  put "node/${node}/hostname" "${id}"
-  put "node/${node}/address" "${address}"
-  put "node/${node}/role" "${role}"
-  put "node/${node}/status" ready
-  put "host/${id}/node" "${node}"
-  put "host/${id}/swarm-id" swarm-1
-  swarm_certificate "${id}"
-  put "host/${id}/cp" off
-  put "host/${id}/power" off
-  put "host/${id}/seen" "$((CLOCK - 3600))"
-  # A replaced recovery host has its certificates and configuration back from a backup.
-  give_certificates "${id}"
-  give_config "${id}" "${mode}" "first-secret-of-${id}"
-  data_of "${id}"
-  mkdir -p "${DATA}/instances/db-1"
-  printf 'the data of Postgres\n' >"${DATA}/instances/db-1/base"
-  if [[ "${mode}" == server ]]; then give_etcd "${id}" old 4321; fi
-  chmod 0755 "${DATA}"
-  if [[ "${state}" != alive ]]; then put "node/${node}/status" down; fi
-  case "${state}:${mode}" in
-    alive:server)
-      put "host/${id}/power" on
-      put "host/${id}/cp" noquorum
-      put "host/${id}/old-runs" yes
-      put "host/${id}/swarm" leaderless
-      put "host/${id}/container" "c0ffee-${id}"
-      put "host/${id}/api" up
-      if [[ -n "${WORLD_INTACT:-}" ]]; then
-        put "host/${id}/cp" intact
-        put "host/${id}/swarm" manager
-      fi
-      ;;
-    alive:client)
-      put "host/${id}/power" on
-      put "host/${id}/cp" serving
-      put "host/${id}/swarm" worker
-      put "host/${id}/container" "c0ffee-${id}"
-      put "host/${id}/api" up
-      ;;
-    replaced:*)
-      put "host/${id}/swarm" inactive
-      if [[ "${id}" == "${RECOVERY}" ]]; then
-        rm -rf -- "${DATA}/etcd"
-        put "host/${id}/power" on
-        put "host/${id}/swarm-id" ''
-        put "host/${id}/node" ''
-      fi
-      swarm_certificate "${id}"
-      ;;
-    *) put "host/${id}/swarm" leaderless ;;
-  esac
-}
-
-# The task that ran when it happened: on a machine that is off, Swarm says without end that it runs.
-found_task() {
-  local number service
-  service=$(service_of "$1")
-  take number task-number 0
-  number=$((number + 1))
-  put task-number "${number}"
-  printf 'task%s nd1x%s %s\n' "${number}" "${1//-/}" "$((CLOCK - 7200))" \
-    >"${STATE_DIR}/service/${service}/task"
-  put "service/${service}/task-state" running
-}
-
-# Files outside the data directories: a saved snapshot, the stack file, the API's certificates.
-found_files() {
-  local path host
-  host="${RECOVERY}"
-  path=$(jq -r '.recovery.snapshot.path // empty' "${plan}")
-  if [[ -n "${path}" ]]; then
-    mkdir -p "${WORLD}/disk/${host}${path%/*}"
-    saved_snapshot "${WORLD}/disk/${host}${path}" 4000
-    pin "${WORLD}/disk/${host}${path}"
-  fi
-  path=$(jq -r '.cluster.stackFile // empty' "${plan}")
-  if [[ -n "${path}" ]]; then
-    mkdir -p "${WORLD}/disk/${host}${path%/*}"
-    printf 'services: {}\n' >"${WORLD}/disk/${host}${path}"
-  fi
-  jq -r '.cluster.api | select(.scheme == "https") | .caCert, .clientCert, .clientKey' "${plan}" >"${WORLD}/tmp/tls"
-  while IFS= read -r path; do
-    for host in $(hosts); do
-      mkdir -p "${WORLD}/disk/${host}${path%/*}"
-      printf 'certificate\n' >"${WORLD}/disk/${host}${path}"
-    done
-  done <"${WORLD}/tmp/tls"
-  for host in $(hosts); do
-    printf 'SWMTKN-1-worldmanager-0s3cr3t\n' >"${WORLD}/disk/${host}/root/manager-token"
-    printf 'SWMTKN-1-worldworker-0s3cr3t\n' >"${WORLD}/disk/${host}/root/worker-token"
-  done
-}
-
-# hex_bytes: a sum in hex on standard input, as bytes.
-hex_bytes() (
-  # shellcheck source=test/scripts/world/etcd.bash
-  source "${WORLD_HOME}/etcd.bash"
-  xxd_bytes
-)
-
-# saved_snapshot FILE REVISION: as etcdctl saves it, with its sum.
-saved_snapshot() {
-  make_db "$1" old "$2"
-  sha256sum <"$1" | hex_bytes >"$1.sum"
-  cat -- "$1.sum" >>"$1"
-  rm -- "$1.sum"
-}
-
-# pin FILE: its sum is the one that the inventory names.
-pin() {
-  local sum pinned
-  sum=$(sha256sum <"$1")
-  pinned=$(jq -r '.recovery.snapshot.sha256 // empty' "${plan}")
-  if [[ -n "${pinned}" ]]; then printf 's/^%s/%s/\n' "${sum%% *}" "${pinned}" >"${WORLD}/sums"; fi
-}
-
-# One database: a node on the recovery host, one on each other server host, one on a client host that
-# is alive. Its full spec, with secrets, is in etcd only.
-found_database() {
-  local -a places=()
-  local id mode state
-  for id in $(hosts); do
-    take mode "host/${id}/mode"
-    take state "host/${id}/state"
-    if [[ "${mode}" == server || "${state}" == alive ]]; then places+=("${id}"); fi
-  done
-  jq -n --args '[$ARGS.positional | to_entries[] | {name: "n\(.key + 1)", host_ids: [.value]}]' \
-    "${places[@]}" >"${WORLD}/tmp/nodes"
-  jq -cn --slurpfile nodes "${WORLD}/tmp/nodes" '{id: "app", created_at: "2026-11-01T08:00:00Z",
-    updated_at: "2026-11-02T08:00:00Z", state: "available",
-    instances: [$nodes[0][] | {id: "app-\(.name)-689qacsi", host_id: .host_ids[0],
-      node_name: .name, created_at: "2026-11-01T08:00:10Z", updated_at: "2026-11-01T08:00:19Z",
-      state: "available"}],
-    spec: {database_name: "app", postgres_version: "18.4", spock_version: "5", port: 5432,
-      memory: "8.6GB", nodes: ($nodes[0] | .[1].source_node = "n1"),
-      database_users: [{username: "admin", db_owner: true}]}}' >"${STATE_DIR}/database/app.json"
-  jq -cn --slurpfile nodes "${WORLD}/tmp/nodes" '{database_name: "app", memory: 8589934592,
-    nodes: $nodes[0], database_users: [{username: "admin", password: "database-secret"}]}' \
-    >"${STATE_DIR}/spec/app"
-}
-
 # ---- acting in it
 
-# in_world FUNCTION ARGUMENT...: a function of state.bash, from outside.
+# in_world FUNCTION ARGUMENT... runs a function of the world's model.
 in_world() (
   untraced
-  umask 077
-  name='world'
-  export WORLD_HOST="${WORLD_HOST:-nobody}"
-  # shellcheck source=test/scripts/world/state.bash
-  source "${WORLD_HOME}/state.bash"
-  # shellcheck source=test/scripts/world/events.bash
-  source "${WORLD_HOME}/events.bash"
-  # shellcheck source=test/scripts/world/docker.bash
-  source "${WORLD_HOME}/docker.bash"
+  # shellcheck source=test/scripts/world/outside.bash
+  source "${WORLD_HOME}/outside.bash"
   "$@"
 )
 
-# settle: time passes until nothing is under way.
+# Lets time pass until nothing is in progress.
 settle() {
-  local k left
-  for ((k = 0; k < 40; k++)); do
-    # Swarm goes on trying to start what cannot start yet.
-    left=$(find "${WORLD}/pending" -type f ! -name 'task-again@*')
-    [[ -n "${left}" ]] || return 0
-    in_world tick
-  done
-  fail "the world does not settle: ${left}"
+  mkdir -p "${WORLD_MEMORY}"
+  in_world settle_events
 }
 
-# switch_on HOST: power and network are back; a replaced machine is a new one.
-switch_on() {
-  in_world switched_on "$1"
-  settle
-}
+# pass_time SECONDS
+pass_time() { in_world tick "$1"; }
 
-switched_on() {
-  local state power current own node
-  take power "host/$1/power"
-  take state "host/$1/state"
-  if [[ "${power}" == on ]]; then return; fi
-  put "host/$1/power" on
-  take current swarm-id
-  take own "host/$1/swarm-id"
-  data_of "$1"
-  case "${state}" in
-    replaced)
-      rm -rf -- "${DATA}"
-      mkdir -p "${DATA}"
-      put "host/$1/swarm" inactive
-      put "host/$1/swarm-id" ''
-      put "host/$1/node" ''
-      swarm_certificate "$1"
-      ;;
-    *)
-      if [[ "${own}" == "${current}" ]]; then
-        take node "host/$1/mode"
-        put "host/$1/swarm" pending
-        if [[ "${node}" == server ]]; then
-          put "host/$1/swarm-next" 'worker manager'
-        else
-          put "host/$1/swarm-next" worker
-        fi
-        event 1 swarm "$1"
-      fi
-      ;;
-  esac
-}
+# Each of these takes a HOST.
+switch_on() { in_world switched_on "$1" && settle; }
+switch_off() { in_world switched_off "$1" && settle; }
+reboot_host() { in_world rebooted "$1" && settle; }
+replace_machine() { in_world replaced "$1" && switch_on "$1"; }
+
+# pin FILE gives it the checksum that the inventory names.
+pin() { in_world pin_snapshot "$1"; }
 
 # find_script BUNDLE/SCRIPT: its file, into SCRIPT; where it runs, into HOST.
 find_script() {
@@ -394,11 +134,10 @@ on_machine() {
   local status=0
   mkdir -p "${WORLD_MEMORY}"
   rm -f -- "${WORLD}"/processes/* "${WORLD}/left"
-  WORLD_HOST="$1" timeout -k 5 "${WORLD_LIMIT:-300}" unshare --mount --pid --fork --kill-child "${WORLD_HOME}/enter" /usr/bin/env -i \
-    PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root \
+  WORLD_HOST="$1" timeout -k 5 "${WORLD_LIMIT:-900}" "${WORLD_HOME}/enter" \
     "${WORLD_SHELL_ENV[@]}" bash "${@:2}" <"${WORLD_INPUT:-/dev/null}" 3>&- || status=$?
-  if [[ -e "${WORLD}/broken" ]]; then
-    printf 'WORLD: %s\n' "$(<"${WORLD}/broken")"
+  if [[ -e "${WORLD}/unsupported" ]]; then
+    printf 'WORLD: %s\n' "$(<"${WORLD}/unsupported")"
     return 97
   elif [[ -s "${WORLD}/left" ]]; then
     printf 'It has left a process: %s\n' "$(<"${WORLD}/left")"
@@ -425,19 +164,6 @@ options_for() {
       OPTIONS_FOR+=(--swarm-token-file /root/manager-token)
     fi
   fi
-}
-
-scale_of() {
-  local scale
-  take SERVICE_NAME "host/$1/service"
-  take scale "service/${SERVICE_NAME}/scale"
-  printf '%s\n' "${scale}"
-}
-
-power_of() {
-  local power
-  take power "host/$1/power" off
-  printf '%s\n' "${power}"
 }
 
 # ---- playing a plan up to a turn
@@ -512,18 +238,6 @@ prepare_machine() {
     *) switch_on "${subject}" ;;
   esac
   options_for "${bundle}/$1"
-}
-
-switched_off() {
-  local node
-  take node "host/$1/node"
-  put "host/$1/power" off
-  put "host/$1/cp" off
-  put "host/$1/api" down
-  put "host/$1/container" ''
-  put "host/$1/seen" "$((CLOCK - 90))"
-  put "host/$1/old-runs" no
-  if [[ -d "${STATE_DIR}/node/${node:-none}" ]]; then put "node/${node}/status" down; fi
 }
 
 # world_for BUNDLE SCRIPT: a world in which the script is the next one.
@@ -614,11 +328,6 @@ journal() (
 # changes: what changed the world, in order, as a person would type it.
 changes() {
   journal | sed -n 's/^M [^ ]* //p'
-}
-
-# said_to_run: the commands a script says it runs.
-said_to_run() {
-  sed -nE 's/^.*  run: //p'
 }
 
 # fingerprint [tree]: the world as a list of files with their sums. Left out: what is bound to the

@@ -1,0 +1,28 @@
+# shellcheck shell=bash
+# Docker's API on its socket, for the calls that the command line cannot make safely.
+
+serve_engine() {
+  case "${METHOD} ${ROUTE}" in
+    'POST /swarm/join') join_swarm ;;
+    *) unsupported "engine ${METHOD} ${ROUTE}" ;;
+  esac
+}
+
+join_swarm() {
+  local remote own
+  is "host/${WORLD_HOST}/swarm" inactive || reply 503 '{"message":"This node is already part of a swarm."}'
+  take_json_string own /dev/stdin AdvertiseAddr <<<"${BODY}"
+  if [[ -f "${STATE_DIR}/names/${own}" ]]; then
+    reply 400 '{"message":"advertise address must be a non-zero IP address or network interface"}'
+  fi
+  take_json_string remote /dev/stdin RemoteAddrs <<<"${BODY}"
+  connect "${remote}"
+  if [[ "${LISTENER}" != swarm ]] || ! is "host/${AT}/swarm" manager; then
+    reply 503 '{"message":"rpc error: code = Unavailable desc = connection error"}'
+  fi
+  [[ "${BODY}" =~ \"SWMTKN-1-world(manager|worker)-0s3cr3t\" ]] \
+    || reply 400 '{"message":"rpc error: code = InvalidArgument desc = A valid join token is necessary to join this cluster"}'
+  add_node "${WORLD_HOST}" "${BASH_REMATCH[1]}"
+  schedule_tasks
+  reply 200 ''
+}

@@ -1,0 +1,87 @@
+# shellcheck shell=bash
+# The keys in etcd. The Control Plane's are views of the world's state; the others are files in keys/CLUSTER.
+
+# Sets KEY_FILE to the state file of a key that scripts own.
+find_key_file() {
+  KEY_FILE="${STATE_DIR}/keys/${CLUSTER}/${1//\//%}"
+  if [[ "$1" == plan-recovery ]]; then KEY_FILE="${STATE_DIR}/recovered/${CLUSTER}"; fi
+}
+
+# Sets KEYS. The state new-record names a host or database that is newer than every snapshot.
+list_keys() {
+  local root file id
+  take root key-root
+  root="${root:+/${root}}"
+  KEYS=()
+  for file in "${STATE_DIR}"/{database,record,"keys/${CLUSTER}"}/*; do
+    id="${file##*/}" id="${id%.json}"
+    if [[ "${LISTENER}" == process ]] && is new-record "${id}"; then continue; fi
+    case "${file#"${STATE_DIR}/"}" in
+      database/*) KEYS+=("${root}"/{database_specs,databases,resource_state}/"${id}") ;;
+      record/*) KEYS+=("${root}/hosts/${id}") ;;
+      *) KEYS+=("${id//%//}") ;;
+    esac
+  done
+  if [[ -e "${STATE_DIR}/recovered/${CLUSTER}" ]]; then KEYS+=(plan-recovery); fi
+}
+
+# The Control Plane compresses large values.
+print_value() {
+  local key="$1" id="${1##*/}"
+  local -a query=(jq -cj -L "${WORLD_HOME}/model")
+  case "${key}" in
+    */hosts/*) printf '{"id":"%s"}' "${id}" ;;
+    */databases/*) "${query[@]}" '{database_id: .id, state}' "${STATE_DIR}/database/${id}.json" ;;
+    */database_specs/*) "${query[@]}" 'include "database"; stored_spec' "${STATE_DIR}/database/${id}.json" ;;
+    */resource_state/*) "${query[@]}" 'include "database"; resource_state' "${STATE_DIR}/database/${id}.json" | gzip -n ;;
+    *)
+      find_key_file "${key}"
+      printf '%s' "$(<"${KEY_FILE}")"
+      ;;
+  esac
+}
+
+get_key() {
+  local wanted="$1" key encoded value entries='' count=0
+  list_keys
+  for key in "${KEYS[@]}"; do
+    [[ "${key}" == "${wanted}" || (-n "${FLAG[prefix]:-}" && "${key}" == "${wanted}"*) ]] || continue
+    count=$((count + 1))
+    if [[ "${FLAG['write-out']}" == simple ]]; then
+      [[ -n "${FLAG['print-value-only']:-}" ]] || printf '%s\n' "${key}"
+      [[ -n "${FLAG['keys-only']:-}" ]] || print_value "${key}"
+      printf '\n'
+    else
+      encoded=$(printf '%s' "${key}" | base64 -w 0)
+      value=$(print_value "${key}" | base64 -w 0)
+      entries+="${entries:+,}{\"key\":\"${encoded}\",\"mod_revision\":12,\"value\":\"${value}\"}"
+    fi
+  done
+  take_cluster_id "${CLUSTER}"
+  case "${FLAG['write-out']}" in
+    simple) ;;
+    json)
+      printf '{"header":{"cluster_id":%s,"revision":%s}%s}\n' "${CLUSTER_ID}" "${DB[revision]}" \
+        "${entries:+,\"kvs\":[${entries}],\"count\":${count}}"
+      ;;
+    *) unsupported "get as ${FLAG['write-out']}" ;;
+  esac
+}
+
+# shellcheck disable=SC2016 # a jq variable
+put_key() {
+  local key="$1" value="${2:-$(cat)}"
+  if [[ "${key}" == */databases/* ]]; then
+    load_model
+    edit_database "${key##*/}" --argjson stored "${value}" '.state = $stored.state'
+  else
+    find_key_file "${key}"
+    printf '%s\n' "${value}" >"${KEY_FILE}"
+  fi
+  printf 'OK\n'
+}
+
+del_key() {
+  find_key_file "$1"
+  rm -f -- "${KEY_FILE}"
+}

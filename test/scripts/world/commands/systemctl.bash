@@ -1,0 +1,70 @@
+# shellcheck shell=bash
+# systemctl, for the Control Plane's unit. Timers are only journalled: test/timer runs them under a real systemd.
+
+is_mutation() {
+  [[ "$1" != show && "$1" != is-* ]]
+}
+
+respond() {
+  local verb="$1" unit host="${WORLD_HOST}"
+  if [[ "${verb}" == show ]]; then
+    show_property "$@"
+    return
+  fi
+  take unit unit
+  if [[ "$*" == *.timer* ]] || is orchestrator swarm; then return 0; fi
+  if [[ "${verb}" != daemon-reload && "${*: -1}" != "${unit}" ]]; then
+    printf 'Failed to %s %s: Unit not found.\n' "${verb}" "${*: -1}" >&2
+    return 5
+  fi
+  load_model
+  case "${verb} ${2:-}" in
+    'daemon-reload ') reload_units "${host}" ;;
+    'reset-failed '*) ;;
+    'stop --no-block') queue_stop ;;
+    'stop '*) stop_unit "${host}" ;;
+    'kill '*) kill_unit ;;
+    'start --no-block') event 1 unit-start "${host}" ;;
+    'start '*) start_unit "${host}" ;;
+    'restart '*)
+      stop_unit "${host}"
+      start_unit "${host}"
+      ;;
+    *) unsupported "$*" ;;
+  esac
+}
+
+# Without quorum the Control Plane uses up its grace period of 30 seconds.
+queue_stop() {
+  if is "host/${WORLD_HOST}/cp" off; then
+    stop_unit "${WORLD_HOST}"
+  else
+    put "host/${WORLD_HOST}/unit" deactivating
+    event 30 unit-gone "${WORLD_HOST}"
+  fi
+}
+
+# Restart=on-failure brings a killed unit back, unless a stop was queued first.
+kill_unit() {
+  local state
+  take state "host/${WORLD_HOST}/unit"
+  if is "host/${WORLD_HOST}/cp" off; then return 0; fi
+  stop_unit "${WORLD_HOST}"
+  if [[ "${state}" == active ]]; then
+    put "host/${WORLD_HOST}/unit" activating
+    event 5 unit-start "${WORLD_HOST}"
+  fi
+}
+
+show_property() {
+  local value
+  [[ "$*" =~ --property=([A-Za-z]+)\ --value ]] || unsupported "$*"
+  case "${BASH_REMATCH[1]}" in
+    LoadState) if is unit "${*: -1}"; then value=loaded; else value=not-found; fi ;;
+    ActiveState) take value "host/${WORLD_HOST}/unit" inactive ;;
+    MainPID) if is "host/${WORLD_HOST}/cp" off; then value=0; else value=4194000; fi ;;
+    Environment) value=$(sed -n 's/^Environment=//p' "${STATE_DIR}/host/${WORLD_HOST}/drop-ins") ;;
+    *) unsupported "$*" ;;
+  esac
+  printf '%s\n' "${value}"
+}

@@ -1,0 +1,142 @@
+# shellcheck shell=bash
+# A Control Plane process: what it does with the data directory that it finds, and its asynchronous jobs.
+
+# host/HOST/forced-mode is the PGEDGE_ETCD_MODE with which the orchestrator starts it.
+start_control_plane() {
+  local host="$1" saved_mode endpoint DATA
+  data_of "${host}"
+  take_json_string saved_mode "${DATA}/generated.config.json" etcd_mode
+  take_json_string endpoint "${DATA}/generated.config.json" endpoints
+  put "host/${host}/cp" uninitialised
+  put "host/${host}/api" down
+  event 1 api-up "${host}"
+  cancel_events "${host}" stale
+  if is "host/${host}/mode" client; then
+    if [[ -n "${endpoint}" ]]; then start_client "${host}"; fi
+  elif [[ -d "${DATA}/etcd/member/wal" ]]; then
+    start_member "${host}"
+  elif [[ "${saved_mode}" == client ]] && is "host/${host}/forced-mode" server && ! is generation 0.6; then
+    switch_to_server "${host}"
+  fi
+}
+
+# Succeeds if the current cluster accepts the host's password. Sets CLUSTER and PASSWORD.
+can_log_in() {
+  local host="$1"
+  data_of "${host}"
+  take CLUSTER current old
+  take_json_string PASSWORD "${DATA}/generated.config.json" etcd_password
+  has_leader "${CLUSTER}" && is "users/${CLUSTER}/host-${host}" "${PASSWORD:-none}"
+}
+
+start_client() {
+  local host="$1"
+  if can_log_in "${host}"; then put "host/${host}/cp" serving; else put "host/${host}/cp" failing; fi
+}
+
+start_member() {
+  local host="$1" db="${DATA}/etcd/member/snap/db"
+  if ! read_db "${db}" || ! flock --nonblock "${db}" touch -- "${db}"; then
+    put "host/${host}/cp" failing
+    return 0
+  fi
+  put "host/${host}/cluster" "${DB[cluster]}"
+  put "host/${host}/cp" stuck
+  elect "${DB[cluster]}"
+}
+
+# The mode is saved before the join, so a failed join leaves the host uninitialised.
+switch_to_server() {
+  local host="$1" failures CLUSTER
+  if ! can_log_in "${host}"; then
+    put "host/${host}/cp" failing
+    return 0
+  fi
+  give_config "${host}" server "${PASSWORD}"
+  take failures "host/${host}/join-fails" 0
+  if ((failures > 0)); then
+    put "host/${host}/join-fails" "$((failures - 1))"
+  elif can_add_member "${CLUSTER}" "${host}"; then
+    join_as_voter "${CLUSTER}" "${host}"
+  fi
+}
+
+end_control_plane() {
+  local host="$1" was_member=no CLUSTER
+  if runs_etcd "${host}"; then was_member=yes; fi
+  if is "host/${host}/cp" serving intact; then
+    put "host/${host}/seen" "${CLOCK}"
+    event 30 stale "${host}"
+  fi
+  if is_stalled "${host}"; then put "host/${host}/mute" no; fi
+  cancel_events "${host}" api-up resume
+  put "host/${host}/cp" off
+  put "host/${host}/api" down
+  cluster_of "${host}"
+  if [[ "${was_member}" == yes ]]; then elect "${CLUSTER}"; fi
+}
+
+# A deliberate stop must not cost a restored cluster its quorum, unless the inventory restarts all hosts at once.
+stop_control_plane() {
+  local host="$1" state CLUSTER
+  take state "host/${host}/cp"
+  end_control_plane "${host}"
+  if [[ "${state}" != serving ]] || is "host/${host}/mode" client || is restart all-at-once; then return 0; fi
+  cluster_of "${host}"
+  count_voters "${CLUSTER}"
+  if ((${#VOTERS[@]} > 1)) && ! has_leader "${CLUSTER}"; then
+    violation "a voter that the quorum needs was stopped: ${host}"
+  fi
+}
+
+# Creates what the API calls a task, and sets JOB to its id. Here only Swarm has tasks.
+create_job() {
+  local type="$1" scope="$2" entity="$3" number
+  next_number number job-number
+  printf -v JOB '01a20bd6-1ae1-7e51-87b9-%012d' "${number}"
+  mkdir -p "${STATE_DIR}/job/${JOB}"
+  put "job/${JOB}/type" "${type}"
+  put "job/${JOB}/scope" "${scope}"
+  put "job/${JOB}/entity" "${entity}"
+  put "job/${JOB}/status" pending
+  put "job/${JOB}/created" "${CLOCK}"
+  event 1 job "${JOB}"
+}
+
+# job-end/TYPE decides how jobs end: completed (the default), `failed MESSAGE` or hang.
+advance_job() {
+  local job="$1" type entity outcome
+  if is "job/${job}/status" pending; then
+    put "job/${job}/status" running
+    event 1 job "${job}"
+    return 0
+  fi
+  take type "job/${job}/type"
+  take entity "job/${job}/entity"
+  take outcome "job-end/${type}" completed
+  if [[ "${outcome}" == hang ]]; then return 0; fi
+  put "job/${job}/status" "${outcome%% *}"
+  put "job/${job}/error" "${outcome#* }"
+  case "${type} ${outcome}" in
+    'remove_host completed') remove_host_record "${entity}" ;;
+    'update completed') edit_database "${entity}" 'include "database"; .state = "available" | create_instances' ;;
+    'update '*) edit_database "${entity}" '.state = "failed"' ;;
+    *) ;;
+  esac
+}
+
+# edit_database ID JQ_ARGUMENT...
+edit_database() {
+  local file="database/$1.json" edited
+  edited=$(jq -c -L "${WORLD_HOME}/model" "${@:2}" "${STATE_DIR}/${file}")
+  put "${file}" "${edited}"
+}
+
+# The host's etcd user and membership go with its entry in the API.
+remove_host_record() {
+  local host="$1" cluster
+  take cluster current old
+  rm -f -- "${STATE_DIR}/record/${host}" "${STATE_DIR}/users/${cluster}/host-${host}"
+  sed -i "/|${host}|/d" "${STATE_DIR}/members/${cluster}"
+  if is "host/${host}/cp" serving; then put "host/${host}/cp" failing; fi
+}

@@ -1,0 +1,47 @@
+# Databases in the shape in which the Control Plane's API returns them.
+
+# Gives a database one healthy instance for each host in its spec.
+def create_instances:
+  .id as $database | .spec.nodes as $nodes
+  | .instances = [$nodes[] | . as $node | .host_ids[] | {
+      id: "\($database)-\($node.name)-\(gsub("-"; ""))", host_id: ., node_name: $node.name, state: "available",
+      created_at: "2026-11-01T08:00:10Z", updated_at: "2026-11-01T08:00:19Z",
+      postgres: {version: "18.4", patroni_state: "running",
+        role: (if . == $node.host_ids[0] then "primary" else "replica" end)},
+      spock: {read_only: "off", version: "5.0.10", subscriptions: [select(. == $node.host_ids[0])
+        | $nodes[].name | select(. != $node.name)
+        | {provider_node: ., name: "sub_\(.)_\($node.name)", status: "replicating"}]}}];
+
+# A database with one node on each of these hosts.
+def create_database($hosts):
+  {id: "app", created_at: "2026-11-01T08:00:00Z", updated_at: "2026-11-02T08:00:00Z", state: "available",
+    spec: {database_name: "app", postgres_version: "18.4", spock_version: "5", port: 5432, memory: "8.6GB",
+      nodes: [$hosts | to_entries[] | {name: "n\(.key + 1)", host_ids: [.value]}
+        + if .key == 1 then {source_node: "n1"} else {} end],
+      database_users: [{username: "admin", db_owner: true}]}}
+  | create_instances;
+
+# Only etcd has the spec with its passwords.
+def stored_spec:
+  {database_name: .spec.database_name, memory: 8589934592, nodes: (.spec.nodes | map(del(.source_node))),
+    database_users: [{username: "admin", password: "database-secret"}]};
+
+# An instance is unknown unless its host reports, and stopped if it has no container.
+def with_status($reporting; $stopped; $now):
+  .instances[]? |= if .host_id | IN($reporting[]) | not then
+      del(.postgres, .spock) | .state |= if . == "available" then "unknown" else . end
+    elif .host_id | IN($stopped[]) then
+      del(.postgres, .spock) + {state: "stopped", error: "instance stopped: no postgres container found",
+        status_updated_at: $now}
+    else .status_updated_at = $now end;
+
+# Judges the body of an update: ok, hang (it needs a host that is down) or the message of a 400.
+def judge_update($database; $removed; $reporting):
+  [.spec.nodes[]?.host_ids[]] as $wanted
+  | if $wanted == [] then "nodes must have 1 element or more"
+    elif .tenant_id != $database.tenant_id then "invalid database update: tenant ID cannot be changed"
+    elif [.spec.nodes[].source_node | values] - [.spec.nodes[].name] != [] then
+      "nodes[1].source_node: source node does not exist"
+    elif $wanted - ($reporting - $removed) != [] then "hang"
+    elif [$database.instances[]?.host_id] - $removed - $reporting != [] then "hang"
+    else "ok" end;

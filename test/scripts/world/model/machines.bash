@@ -1,0 +1,69 @@
+# shellcheck shell=bash
+# Machines: power, reboots and replacement.
+
+hosts() {
+  printf '%s\n' "${HOSTS[@]}"
+}
+
+switched_on() {
+  local host="$1"
+  if is "host/${host}/power" on; then return 0; fi
+  put "host/${host}/power" on
+  if is orchestrator systemd; then
+    boot_systemd "${host}"
+  else
+    reconnect_node "${host}"
+    schedule_tasks
+  fi
+}
+
+# Cuts the power. /run is lost, and the next boot has a new id.
+cut_power() {
+  local host="$1" number
+  is "host/${host}/power" on || return 0
+  put "host/${host}/power" off
+  put "host/${host}/container" ''
+  end_control_plane "${host}"
+  cancel_events "${host}" container-start container-gone swarm unit-start unit-gone
+  next_number number boot-number
+  printf '00000000-0000-4000-9000-%012d\n' "${number}" >"${WORLD}/boot-${host}"
+  if is orchestrator systemd; then
+    put "host/${host}/unit" inactive
+    rm -rf -- "${WORLD}/run/${host}/systemd/system/"*
+    retry_refused_units
+  else
+    mark_node "${host}" down
+    elect_swarm_leader
+  fi
+}
+
+# The host has been off long enough for the API to call it unreachable.
+switched_off() {
+  local host="$1"
+  cut_power "${host}"
+  cancel_events "${host}" stale
+  put "host/${host}/seen" "$((CLOCK - 90))"
+}
+
+rebooted() {
+  local host="$1"
+  is "host/${host}/power" on || return 0
+  cut_power "${host}"
+  switched_on "${host}"
+}
+
+# A freshly installed machine takes over the host's name and addresses. It is still switched off.
+replaced() {
+  local host="$1"
+  switched_off "${host}"
+  data_of "${host}"
+  rm -rf -- "${DATA:?}"/* "${WORLD}/disk/${host}"/{etc/systemd/system,usr/local/lib}/*
+  printf '%032d\n' 7 >"${WORLD}/disk/${host}/etc/machine-id"
+  if is orchestrator swarm; then leave_swarm "${host}"; fi
+}
+
+# The host's etcd database becomes unreadable.
+damage_data() {
+  data_of "$1"
+  sed -i 's/^revision=/corrupted/' "${DATA}/etcd/member/snap/db"
+}

@@ -1,0 +1,11 @@
+# shellcheck shell=bash
+# shellcheck source-path=SCRIPTDIR
+# Loads the entire world for code that runs outside its machines: the bats helpers and the simulation.
+shopt -s nullglob
+umask 077
+WORLD_HOST="${WORLD_HOST:-nobody}"
+source "${WORLD_HOME}/suite.bash"
+source "${WORLD_HOME}/build.bash"
+[[ -e "${WORLD}/uptime" ]] || create_world
+source "${WORLD_HOME}/state.bash"
+load_model

@@ -1,0 +1,19 @@
+# Turns a plan into the world's first state. Prints the host ids, and then one line per value: FILE VALUE.
+def lines($prefix): to_entries[] | .key as $key | [.value] | flatten[] | values | "\($prefix)\($key) \(.)";
+
+.recovery as $recovery | .cluster
+| (.hosts | map(.id) | join(" ")),
+  ({
+    recovery: $recovery.host, restart: $recovery.restart, scheme: .api.scheme, orchestrator: (.orchestrator // "swarm"),
+    unit: .systemd.unit, "config-file": .systemd.configFile, "stack-file": .stackFile,
+    "api-files": [.api | .caCert, .clientCert, .clientKey],
+    "snapshot-file": $recovery.snapshot.path, "snapshot-sha256": $recovery.snapshot.sha256
+  } | lines("")),
+  (.hosts | to_entries[] | (.key + 1) as $number | .value | .id as $id
+    | (.addresses[] | select(test("^[0-9.]+$|:") | not) | "names/\(.) 192.168.105.\($number)"),
+      ({
+        mode, addresses, service, data: .dataDirectory, "machine-id": (.machineId // "none"),
+        state: (.state // if $id == $recovery.host then "alive" else "returning" end),
+        "api-port": .ports.api, "client-port": .ports.etcdClient, "peer-port": .ports.etcdPeer,
+        config: ({orchestrator: "systemd", host_id: $id, data_dir: .dataDirectory, http: {port: .ports.api}} | tojson)
+      } | lines("host/\($id)/")))
