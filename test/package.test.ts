@@ -1,14 +1,9 @@
-// What package.json says twice is the same.
+// Dependencies are pinned.
 
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 
 const described = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'));
-
-test('without the development dependencies, the same esbuild builds', () => {
-  const { esbuild } = described.devDependencies;
-  expect(described.scripts.bundle).toContain(`--package=esbuild@${esbuild} `);
-});
 
 test('every version is exact', () => {
   const all = { ...described.dependencies, ...described.devDependencies };

@@ -5,7 +5,7 @@ import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts'
 import { runProcess } from '../io/process.ts';
 
 const atOnce = 4;
-const limit = 60_000;
+const timeoutMs = 60_000;
 
 /** What the scripts are written for; macOS has 3.2. */
 const oldest = '4.4';
@@ -20,7 +20,7 @@ export async function checkSyntax(
 ): Promise<readonly Diagnostic[] | string> {
   const bash = await which('bash', { nothrow: true });
   if (bash === null) return [noBash()];
-  const options = { cwd: directory, limit };
+  const options = { cwd: directory, timeoutMs };
   const { stdout } = await runProcess(bash, ['-c', 'echo "$BASH_VERSION"'], options);
   const version = /^\d+\.\d+/u.exec(stdout)?.[0] ?? 'unknown';
   if (version.localeCompare(oldest, 'en', { numeric: true }) < 0) {

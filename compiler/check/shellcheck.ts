@@ -149,7 +149,7 @@ async function findingsOf(
   limit: number,
 ): Promise<readonly Diagnostic[] | string> {
   const args = ['--norc', '--format=json1', '--severity=style', '--', ...paths];
-  const ran = await runProcess(tool.command, args, { cwd: directory, limit });
+  const ran = await runProcess(tool.command, args, { cwd: directory, timeoutMs: limit });
   const { stdout, failure, status } = ran;
   // 0 is no finding and 1 is some; with any other status, files were not read.
   if (failure !== null || status === null || status > 1) {

@@ -56,7 +56,7 @@ async function download(isRequired: boolean): Promise<Tool | null> {
   const { mtimeMs: last = 0 } = statSync(failed, { throwIfNoEntry: false }) ?? {};
   if (!isRequired && Date.now() - last < 86_400_000) return null;
   const args = [join(folder, 'shellcheck.js'), '--version'];
-  await runProcess(process.execPath, args, { cwd: folder, limit: isRequired ? 60_000 : 5_000 });
+  await runProcess(process.execPath, args, { cwd: folder, timeoutMs: isRequired ? 60_000 : 5_000 });
   const tool = await tried(wrapped(folder));
   if (typeof tool !== 'string') return tool;
   try {
@@ -127,7 +127,7 @@ async function tried(candidate: Candidate): Promise<Tool | string> {
   const { from, command } = candidate;
   const said = await runProcess(command, ['--version'], {
     cwd: dirname(command),
-    limit: startLimit,
+    timeoutMs: startLimit,
   });
   const version = /^version: (.+)$/mu.exec(said.stdout)?.[1];
   if (version === undefined) {

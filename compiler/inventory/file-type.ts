@@ -1,6 +1,7 @@
 // A value -> which other file of plan or of the Control Plane it is, if it is not an inventory.
 
 import { isObject } from '../util/objects.ts';
+import { quoteShellWord } from '../util/shell.ts';
 
 /** What a file is, and the command that reads it. */
 export interface DetectedFileType {
@@ -38,10 +39,7 @@ export function detectTextType(text: string, file: string): DetectedFileType | n
   return null;
 }
 
-/** A name as a shell reads it back. */
-export function quoteShellWord(name: string): string {
-  return /^[\w./-]+$/u.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`;
-}
+export { quoteShellWord };
 
 /** Whether a value is an inventory, as opposed to a plan. */
 export function isInventory(value: unknown): boolean {

@@ -1,88 +1,71 @@
-// A command -> what it printed. It has a limit of time and of output, and leaves no process behind.
+// Runs an external tool through zx, with limits on its time and output.
 
-import { spawn } from 'node:child_process';
+import { $ } from 'zx/core';
+import { quoteShellWord } from '../util/shell.ts';
 
-/** What became of a command. */
 export interface ProcessResult {
   readonly stdout: string;
-  /** Null if it did not end on its own. */
+  /** Null if the tool was killed. */
   readonly status: number | null;
-  /** The first line that says something: of its errors, or else of its output. */
+  /** The first non-blank line of stderr, or else of stdout. */
   readonly firstLine: string | null;
-  /** Why the command did not run to its end, or null. */
+  /** Why the tool did not run to completion, if it did not. */
   readonly failure: string | null;
 }
 
-/** How a command is run. */
-export interface RunOptions {
-  readonly cwd: string;
-  /** In milliseconds. */
-  readonly limit: number;
-}
+const maxOutputBytes = 64 * 1024 * 1024;
 
-const mostOutput = 64 * 1024 * 1024;
-
-const running = new Set<() => void>();
-process.on('exit', () => {
-  for (const kill of running) kill();
+// /bin/sh rather than zx's default, so that a missing or outdated bash can still be diagnosed.
+const shell = $({
+  shell: '/bin/sh',
+  prefix: 'exec ',
+  quote: quoteShellWord,
+  nothrow: true,
+  quiet: true,
 });
 
-/** Runs a command without a shell: a bundle has more paths than a shell command line can hold. */
-export function runProcess(
+/** The tool gets its own process group, so that its children are killed with it. */
+export async function runProcess(
   command: string,
   args: readonly string[],
-  options: RunOptions,
+  { cwd, timeoutMs }: { readonly cwd: string; readonly timeoutMs: number },
 ): Promise<ProcessResult> {
-  return new Promise((resolve) => {
-    // A group of its own, so that what a script starts is ended with it.
-    const child = spawn(command, args, {
-      cwd: options.cwd,
-      stdio: ['ignore', 'pipe', 'pipe'],
-      detached: true,
+  const child = shell({
+    cwd,
+    detached: true,
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })`${command} ${args}`;
+  let failure: string | null = null;
+  // zx's own timeout needs ps(1) and is asynchronous, so it cannot run when plan exits.
+  const killGroup = (reason: string) => {
+    failure ??= reason;
+    try {
+      if (child.pid !== undefined) process.kill(-child.pid, 'SIGKILL');
+    } catch {
+      // The group has already exited.
+    }
+  };
+  const timer = setTimeout(killGroup, timeoutMs, `timed out after ${timeoutMs / 1000} s`);
+  let bytes = 0;
+  for (const stream of [child.stdout, child.stderr]) {
+    stream?.on('data', (chunk: Buffer) => {
+      bytes += chunk.length;
+      if (bytes > maxOutputBytes) killGroup('printed more than 64 MiB');
     });
-    const kill = () => {
-      if (child.pid === undefined) return;
-      try {
-        process.kill(-child.pid, 'SIGKILL');
-      } catch {
-        // It has ended.
-      }
-    };
-    running.add(kill);
-    const out: Buffer[] = [];
-    const err: Buffer[] = [];
-    let size = 0;
-    let finished = false;
-    const finish = (failure: string | null, status: number | null) => {
-      if (finished) return;
-      finished = true;
-      clearTimeout(timer);
-      kill();
-      running.delete(kill);
-      child.stdout.destroy();
-      child.stderr.destroy();
-      const [stdout, stderr] = [out, err].map((chunks) => Buffer.concat(chunks).toString('utf8'));
-      resolve({ stdout: stdout ?? '', status, failure, firstLine: firstOf(stderr, stdout) });
-    };
-    const timer = setTimeout(
-      () => finish(`it gave no result in ${options.limit / 1000} s and was ended`, null),
-      options.limit,
-    );
-    const take = (chunks: Buffer[]) => (chunk: Buffer) => {
-      chunks.push(chunk);
-      size += chunk.length;
-      if (size > mostOutput) finish('it printed more than 64 MiB and was ended', null);
-    };
-    child.stdout.on('data', take(out));
-    child.stderr.on('data', take(err));
-    child.on('error', (error) => finish(error.message, null));
-    child.on('close', (status, signal) => {
-      finish(signal === null ? null : `it was ended by ${signal}`, status);
-    });
-  });
+  }
+  running.add(killGroup);
+  const { stdout, stderr, exitCode, signal, cause } = await child;
+  running.delete(killGroup);
+  clearTimeout(timer);
+  return {
+    stdout,
+    status: exitCode,
+    firstLine: /\S.{0,299}/u.exec(stderr.trim() || stdout)?.[0] ?? null,
+    failure: failure ?? cause?.message ?? (signal === null ? null : `killed by ${signal}`),
+  };
 }
 
-function firstOf(...texts: readonly (string | undefined)[]): string | null {
-  const lines = texts.flatMap((text = '') => text.slice(0, 10_000).split('\n'));
-  return lines.find((line) => line.trim() !== '')?.slice(0, 300) ?? null;
-}
+const running = new Set<(reason: string) => void>();
+process.on('exit', () => {
+  for (const killGroup of running) killGroup('interrupted');
+});

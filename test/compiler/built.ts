@@ -1,6 +1,6 @@
 // The built program in a directory with a space in its name, without the sources.
 
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -32,14 +32,10 @@ export interface Built {
 export function built(): Built {
   const home = fileURLToPath(new URL('../../', import.meta.url));
   const place = mkdtempSync(join(tmpdir(), 'plan cli '));
-  const build = spawnSync('npm', ['run', 'bundle', '--', `--outdir=${join(place, 'dist')}`], {
-    cwd: home,
-    encoding: 'utf8',
-  });
-  if (build.status !== 0) throw new Error(build.stderr);
   cpSync(join(home, 'templates'), join(place, 'templates'), { recursive: true });
   cpSync(join(home, 'package.json'), join(place, 'package.json'));
   symlinkSync(join(home, 'node_modules'), join(place, 'node_modules'));
+  execFileSync(process.execPath, [join(home, 'compiler/build.js'), place]);
   const cli = join(place, 'dist/cli.js');
   const plan = (args: readonly string[], options: RunOptions = {}) =>
     spawnSync(process.execPath, [cli, ...args], {

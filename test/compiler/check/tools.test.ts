@@ -151,7 +151,7 @@ describe('a ShellCheck that is named', () => {
       'echo "{\\"comments\\":[{\\"line\\":\\"1\\"}]}"',
       /cannot be read/u,
     ],
-    ['is ended from outside', '1', 'kill -9 $$', /ended by SIGKILL/u],
+    ['is ended from outside', '1', 'kill -9 $$', /killed by SIGKILL/u],
     ['prints without end', '1', 'cat /dev/zero', /more than 64 MiB/u],
   ])('%s: reported, with no finding', async (name, version, body, want) => {
     const given = fake(name, version, body);
@@ -167,7 +167,7 @@ describe('a ShellCheck that is named', () => {
     const { linter } = await lintScripts(folder, ['good.sh'], { given, limit: 3000 });
     expect(linter).toEqual({
       found: false,
-      because: `${given}: it gave no result in 3 s and was ended`,
+      because: `${given}: timed out after 3 s`,
     });
     expect(performance.now() - began).toBeLessThan(30_000);
     const child = readFileSync(pid, 'utf8').trim();
