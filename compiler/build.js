@@ -1,20 +1,45 @@
 // Builds the command-line program into dist/, under the project or under the directory given as an argument.
 // Plain JavaScript, because npm runs it in a fresh clone, where nothing can load TypeScript yet.
-// It prints nothing on standard output, so that "$(npm pack)" is just the name of the package.
 
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const outdir = resolve(process.argv[2] ?? root, 'dist');
 
+removeTemporaryGlobalLink();
 installDependencies();
 rmSync(outdir, { recursive: true, force: true });
 await bundleProgram();
 execFileSync(process.execPath, [join(outdir, 'emit/prebuild.js')], { stdio: 'inherit' });
 writeFileSync(join(outdir, 'commit'), describeCommit());
+
+/**
+ * For `npm install --global GIT_URL`, npm prepares a temporary clone with a nested install that
+ * inherits --global. That replaces the destination with a link to the clone, which npm then deletes.
+ * Put the empty directory back. `bundleDependencies` ensures that nothing else was in it.
+ */
+function removeTemporaryGlobalLink() {
+  const { _PACOTE_NO_PREPARE_: gitSource, npm_config_global_prefix: prefix } = process.env;
+  if (gitSource === undefined || prefix === undefined) return;
+  const { name } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const destination = join(prefix, 'lib/node_modules', name);
+  if (!existsSync(destination) || !lstatSync(destination).isSymbolicLink()) return;
+  if (realpathSync(destination) !== realpathSync(root)) return;
+  unlinkSync(destination);
+  mkdirSync(destination);
+}
 
 function installDependencies() {
   if (existsSync(join(root, 'node_modules/esbuild'))) return;

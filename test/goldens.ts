@@ -1,7 +1,5 @@
-// Example inventories -> what is committed of their bundles in generated/. With --check: says what is
-// stale. With --bundles DIR: writes the complete bundles there, for tests.
-//
-// Unlike `plan compile` it may overwrite: git keeps what was there, and the difference is the review.
+// Regenerates the examples and reference pages in generated/, overwriting them. --check reports
+// stale files instead, and --bundles DIR writes complete bundles for tests.
 
 import {
   chmodSync,
@@ -17,8 +15,8 @@ import { fileURLToPath } from 'node:url';
 import { emitBundle } from '../compiler/bundle/bundle.ts';
 import { compareBundle } from '../compiler/bundle/compare.ts';
 import { buildCommandModel } from '../compiler/cli/command-model.ts';
-import { manual } from '../compiler/cli/manual.ts';
-import { program } from '../compiler/cli/program.ts';
+import { renderManPage } from '../compiler/cli/manual.ts';
+import { createProgram } from '../compiler/cli/program.ts';
 import type { Diagnostic } from '../compiler/diagnostics/diagnostic.ts';
 import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
 import type { EmittedFile } from '../compiler/emit/scripts/script.ts';
@@ -26,12 +24,10 @@ import { loadTemplates } from '../compiler/emit/templates.ts';
 import { parseInventory } from '../compiler/inventory/parse.ts';
 import { inventorySchema } from '../compiler/inventory/schema.ts';
 import { buildPlans } from '../compiler/pipeline/compile.ts';
-import { keysPage } from './keys.ts';
+import { renderInventoryReference } from './tools/inventory-reference.ts';
 
-/** Where the examples live. */
 export const generated = fileURLToPath(new URL('../generated/', import.meta.url));
 
-/** The names of the examples: every folder of generated/. */
 export function examples(): readonly string[] {
   return readdirSync(generated, { withFileTypes: true })
     .filter((entry) => entry.isDirectory())
@@ -43,9 +39,8 @@ export function examples(): readonly string[] {
 const complete = 'three-servers-two-lost';
 
 /**
- * What is committed of an example: of one everything; of the others what a person reads, which is of
- * a script its page, and the runbook in one form. So a change of one function shows in the scripts of
- * one bundle, not of all.
+ * One example is committed in full. For the others only the main section of each script is kept (as
+ * NAME.page), so that a change to a shared function shows up in one bundle.
  */
 export async function committedOf(example: string): Promise<readonly EmittedFile[]> {
   const files = await bundleOf(example);
@@ -64,13 +59,13 @@ function isScript(path: string): boolean {
   return path.endsWith('.sh');
 }
 
-/** A script's comment, its values and its page. */
+/** Cuts a script off before its shared functions. */
 function pageOf({ path, text }: EmittedFile): EmittedFile {
   const page = text.slice(0, text.indexOf('\n# ---- what the page calls'));
   return { path: path.replace(/\.sh$/u, '.page'), mode: 0o644, text: `${page}\n` };
 }
 
-/** The files an example's inventory gives now. Throws where the inventory is refused. */
+/** Compiles an example in memory. Throws if its inventory is invalid. */
 export async function bundleOf(example: string): Promise<readonly EmittedFile[]> {
   const text = readFileSync(join(generated, example, 'inventory.json'), 'utf8');
   const parsed = parseInventory(text, `generated/${example}/inventory.json`);
@@ -93,20 +88,18 @@ function replace(folder: string, files: readonly EmittedFile[]): void {
   }
 }
 
-/** Writes the complete bundle of every example to a directory, each below its name. */
 export async function writeBundles(directory: string): Promise<void> {
   for (const example of examples()) replace(join(directory, example), await bundleOf(example));
 }
 
-/** What else is generated and committed: the text of each file, by its name. */
+/** The generated reference files, by name. */
 const documents: Readonly<Record<string, () => string>> = {
-  'inventory.md': keysPage,
+  'inventory.md': renderInventoryReference,
   'inventory.schema.json': () => `${JSON.stringify(inventorySchema(), null, 2)}\n`,
   // Committed so that a package can be made without the dependencies.
-  'plan.1': () => manual(buildCommandModel(program())),
+  'plan.1': () => renderManPage(buildCommandModel(createProgram())),
 };
 
-/** The documents that are missing or not what is generated now. */
 function staleDocuments(): readonly string[] {
   return Object.entries(documents).flatMap(([name, text]) => {
     const path = join(generated, name);

@@ -1,17 +1,17 @@
-// A bundle as it is in a directory -> how it differs from the files that are compiled now, to the byte.
+// Compares a bundle on disk, byte for byte, with freshly compiled files.
 
 import { readFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { toCanonicalJson } from '../plan/digest.ts';
 import { type Contents, checkLineEndings, getFileBytes, manifestName } from './bundle.ts';
-import { modeAdvice, modeFaults } from './modes.ts';
-import { entries, isDirectory, isFile, modeOf } from './tree.ts';
+import { findModeProblems, modeAdvice } from './modes.ts';
+import { getMode, isDirectory, isFile, listEntries } from './tree.ts';
 
-/** Gets each file that differs: what is there, and what is compiled; null if there is none. */
+/** Called for each differing file. The missing side is null. */
 export type OnDifference = (path: string, found: Buffer | null, expected: Buffer | null) => void;
 
-/** How a directory differs from the files: missing, changed, extra or with another mode. */
+/** Reports missing, modified and extra files, and wrong modes. */
 export function compareBundle(
   target: string,
   files: Contents,
@@ -19,7 +19,9 @@ export function compareBundle(
 ): readonly Diagnostic[] {
   const place = resolve(target);
   if (!isDirectory(place)) {
-    return [problem('BUN017', target, `${target} ${isFile(place) ? 'is a file' : 'is not there'}`)];
+    return [
+      problem('BUN017', target, `${target} ${isFile(place) ? 'is a file' : 'does not exist'}`),
+    ];
   }
   const sums = join(place, manifestName);
   const asText = checkLineEndings(target, isFile(sums) ? readFileSync(sums, 'utf8') : '');
@@ -33,7 +35,7 @@ export function compareBundle(
     const path = join(place, file.path);
     const found = isFile(path) ? readFileSync(path) : null;
     const wanted = getFileBytes(file);
-    if (found !== null) modes.set(file.path, modeOf(path));
+    if (found !== null) modes.set(file.path, getMode(path));
     if (found?.equals(wanted)) continue;
     onDifference(file.path, found, wanted);
     layout &&= found !== null && isOnlyLayout(file.path, wanted.toString(), found);
@@ -43,13 +45,13 @@ export function compareBundle(
         : problem('BUN011', target, `${file.path} differs`),
     );
   }
-  const wrongModes = modeFaults(modes);
-  const extra = entries(place).filter((path) => !expected.has(path));
+  const wrongModes = findModeProblems(modes);
+  const extra = listEntries(place).filter((path) => !expected.has(path));
   for (const path of extra) {
     onDifference(path, isFile(join(place, path)) ? readFileSync(join(place, path)) : null, null);
   }
   if (layout && extra.length + wrongModes.length === 0 && differences.length > 0) {
-    return [problem('BUN018', target, 'only the layout of the inventory differs')];
+    return [problem('BUN018', target, "only the inventory's formatting differs")];
   }
   return [
     ...differences,
@@ -58,7 +60,7 @@ export function compareBundle(
   ];
 }
 
-/** Whether a file that differs is an inventory with the same values, or states the sum of one. */
+/** Whether reformatting the inventory fully explains the difference in this file. */
 function isOnlyLayout(path: string, text: string, found: Buffer): boolean {
   if (basename(path) === manifestName) {
     const others = (sums: string) =>
@@ -84,9 +86,12 @@ const problem = createDiagnosticFactory({
     'Remove it, or compile to a new directory.',
   ],
   BUN013: modeAdvice,
-  BUN017: ['There is no bundle to compare with.', 'Give the directory that "--out" was given.'],
+  BUN017: [
+    'There is no bundle to compare with.',
+    'Specify the directory that was passed to --out.',
+  ],
   BUN018: [
-    'The values are the same, and so are all scripts. The copy in the bundle has other spaces or another order of keys.',
-    'Compile again if the copy should look the same, too.',
+    'All values and scripts are identical. The copy in the bundle differs in whitespace or key order.',
+    'Recompile to update the copy.',
   ],
 });

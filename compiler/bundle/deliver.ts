@@ -1,7 +1,7 @@
-// The files of a bundle -> their place, checked before they take it; or what is different there.
+// Stages, lints and publishes a bundle, or compares it with an existing one.
 
 import { resolve } from 'node:path';
-import type { Checked, Checks } from '../check/check.ts';
+import type { CheckResult, Checks } from '../check/check.ts';
 import type { Linter } from '../check/shellcheck.ts';
 import { createDiagnostic, type Diagnostic, hasErrors } from '../diagnostics/diagnostic.ts';
 import { isRecoveryScript } from '../emit/parts.ts';
@@ -13,7 +13,7 @@ import { sha256 } from '../util/sha256.ts';
 import { getVersion } from '../util/version.ts';
 import { type Contents, manifestName } from './bundle.ts';
 import { compareBundle } from './compare.ts';
-import { findPlans, type ScriptHosts, scriptsElsewhere } from './detect.ts';
+import { findOmittedScripts, findPlans, type ScriptHosts } from './detect.ts';
 import { openStagingArea, type StagingArea } from './staging.ts';
 import { checkDestination, type Published, publishBundle, stageFiles } from './write.ts';
 
@@ -25,7 +25,7 @@ export interface Destination {
   readonly diff?: boolean;
 }
 
-/** What became of the files. `exit`: 0 yes, 1 no, 2 could not. */
+/** `exit` is 0 on success, 1 if problems were found and 2 if the command could not run. */
 export interface Delivery {
   readonly exit: 0 | 1 | 2;
   readonly diagnostics: readonly Diagnostic[];
@@ -34,23 +34,22 @@ export interface Delivery {
   readonly diff?: string;
 }
 
-/** A bundle in its place. */
 export interface DeliveredBundle {
   readonly directory: string;
   readonly state: Published['state'] | 'same';
   readonly files: number;
   readonly scripts: number;
-  /** The sha256 of SHA256SUMS, which people write down on paper. */
+  /** The SHA-256 of SHA256SUMS, which identifies the bundle. */
   readonly manifest: string;
   readonly replaced: Published['replaced'];
-  /** The hosts whose scripts were not compared: an archive for another host leaves them out. */
+  /** Hosts whose scripts are omitted from this per-host archive. */
   readonly absent: readonly string[];
-  /** Whether bash -n and ShellCheck have read every script on this machine. */
+  /** Whether ShellCheck ran. */
   readonly linted: boolean;
   readonly lint: Linter;
 }
 
-/** Puts the files in their place, or compares them with what is there. */
+/** Writes or compares the bundle, and turns file system errors into diagnostics. */
 export async function deliverBundle(
   files: Contents,
   destination: Destination,
@@ -58,22 +57,25 @@ export async function deliverBundle(
 ): Promise<Delivery> {
   try {
     return destination.compareOnly
-      ? await compared(files, destination)
-      : await written(files, destination.directory, checks);
+      ? await compareWithExisting(files, destination)
+      : await writeBundle(files, destination.directory, checks);
   } catch (error) {
     if (!isSystemError(error)) throw error;
-    return refused(destination, error);
+    return reportSystemError(destination, error);
   }
 }
 
-async function compared(files: Contents, { directory, diff }: Destination): Promise<Delivery> {
-  const elsewhere = scriptsElsewhere(directory);
-  const counted = counter(files, elsewhere);
+async function compareWithExisting(
+  files: Contents,
+  { directory, diff }: Destination,
+): Promise<Delivery> {
+  const elsewhere = findOmittedScripts(directory);
+  const counted = countFiles(files, elsewhere);
   const unified = diff ? (await import('./unified.ts')).unifiedDiff() : null;
   const differences = compareBundle(directory, counted.files, unified?.add);
   const shown = unified === null ? {} : { diff: unified.text() };
   if (differences.length > 0) {
-    const older = compiledByAnother(directory);
+    const older = checkRelease(directory);
     return { ...failed(1, older === null ? differences : [older]), ...shown };
   }
   const lint = {
@@ -86,8 +88,8 @@ async function compared(files: Contents, { directory, diff }: Destination): Prom
   return { exit: 0, diagnostics: [], delivered, ...shown };
 }
 
-/** Another release makes other files of the same inventory: that is one difference, not a hundred. */
-function compiledByAnother(directory: string): Diagnostic | null {
+/** Every file differs between releases, so report the cause once. */
+function checkRelease(directory: string): Diagnostic | null {
   const [plan] = findPlans(directory).values();
   if (plan === undefined) return null;
   const { format, compiler = 'an earlier release' } = asRecord(plan);
@@ -95,27 +97,27 @@ function compiledByAnother(directory: string): Diagnostic | null {
   const isLater = (formatNumber(format) ?? 0) > (formatNumber(planFormat) ?? 0);
   return createDiagnostic('BUN020', directory, {
     what: `${directory} was compiled by ${isLater ? 'a later' : 'an earlier'} release of plan (${compiler}, ${format}), and this is ${getVersion()}`,
-    why: 'Each release writes other scripts, so the files are not compared one by one.',
-    remedy: `Compile again to another directory. "plan diff ${quoteShellWord(directory)} NEW" shows what changes.`,
+    why: 'Scripts differ between releases, so the files are not compared individually.',
+    remedy: `Recompile to a new directory, then run: plan diff ${quoteShellWord(directory)} NEW`,
   });
 }
 
-async function written(files: Contents, directory: string, checks: Checks): Promise<Delivery> {
-  const unfit = checkDestination(directory);
-  if (unfit !== null) return failed(2, [unfit]);
-  const work = openStagingArea(resolve(directory));
+async function writeBundle(files: Contents, directory: string, checks: Checks): Promise<Delivery> {
+  const problem = checkDestination(directory);
+  if (problem !== null) return failed(2, [problem]);
+  const staging = openStagingArea(resolve(directory));
   try {
-    const counted = counter(files);
-    const paths = await stageFiles(work.fresh, counted.files);
-    const { linter, linted, diagnostics } = await check(work, paths, checks);
+    const counted = countFiles(files);
+    const paths = await stageFiles(staging.fresh, counted.files);
+    const { linter, linted, diagnostics } = await check(staging, paths, checks);
     if (hasErrors(diagnostics)) {
-      const could = diagnostics.some(({ code }) => code === 'CHK011' || code === 'CHK012');
-      return failed(could ? 2 : 1, diagnostics);
+      const isToolMissing = diagnostics.some(({ code }) => code === 'CHK011' || code === 'CHK012');
+      return failed(isToolMissing ? 2 : 1, diagnostics);
     }
-    // ShellCheck takes seconds: there may be something else now.
+    // The destination may have changed while ShellCheck was running.
     const late = checkDestination(directory);
     if (late !== null) return failed(2, [late]);
-    const published = publishBundle(work.fresh, resolve(directory));
+    const published = publishBundle(staging.fresh, resolve(directory));
     const delivered = {
       directory,
       ...published,
@@ -126,26 +128,26 @@ async function written(files: Contents, directory: string, checks: Checks): Prom
     };
     return { exit: 0, diagnostics, delivered };
   } finally {
-    work.close();
+    staging.close();
   }
 }
 
-/** The checks of the scripts as they are staged; loaded only if they are wanted. */
+/** Imports the linters lazily to keep --no-lint fast. */
 async function check(
   { fresh, directory }: StagingArea,
   paths: readonly string[],
   checks: Checks,
-): Promise<Checked> {
+): Promise<CheckResult> {
   if (!checks.enabled) {
     const linter = { found: false, because: '--no-lint was given' } as const;
     return { linter, linted: false, diagnostics: [] };
   }
   const { checkScripts } = await import('../check/check.ts');
-  return checkScripts(fresh, paths, { ...checks, room: directory });
+  return checkScripts(fresh, paths, { ...checks, tempDir: directory });
 }
 
-/** Counts files and scripts as they pass, without those that are elsewhere. */
-function counter(
+/** Counts files as they stream past, skipping scripts that a per-host archive omits. */
+function countFiles(
   files: Contents,
   elsewhere: ScriptHosts = new Map(),
 ): {
@@ -173,14 +175,14 @@ function failed(exit: 1 | 2, diagnostics: readonly Diagnostic[]): Delivery {
   return { exit, diagnostics, delivered: null };
 }
 
-function refused({ directory, compareOnly }: Destination, error: unknown): Delivery {
+function reportSystemError({ directory, compareOnly }: Destination, error: unknown): Delivery {
   const mount = ['EBUSY', 'EXDEV'].includes(getErrorCode(error));
   const found = createDiagnostic(compareOnly ? 'BUN001' : mount ? 'BUN016' : 'BUN005', directory, {
     what: `the bundle cannot be ${compareOnly ? 'read' : 'written'}: ${getErrorMessage(error)}`,
     why: compareOnly ? 'It cannot be compared.' : 'The directory is unchanged.',
     remedy: mount
-      ? 'If this is a mount point, give a directory inside it: --out DIRECTORY.'
-      : 'Fix the reported error, or name another directory.',
+      ? 'If this is a mount point, pass a subdirectory to --out.'
+      : 'Fix the error above, or choose a different directory.',
   });
   return failed(2, [found]);
 }

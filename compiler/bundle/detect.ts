@@ -1,4 +1,4 @@
-// A directory -> whether it is a bundle of any release, who compiled it, and which of its scripts run where.
+// Recognizes bundles from any release and maps their scripts to hosts.
 
 import { readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -9,8 +9,8 @@ import { manifestName } from './bundle.ts';
 import { exists, isDirectory, isFile } from './tree.ts';
 
 /**
- * The plans of a bundle as JSON, by folder. A bundle has one plan, whose folder is empty; or before an
- * incident one in the folder of each recovery host.
+ * Returns the raw plans keyed by directory prefix: `HOST/` in a pre-incident bundle, otherwise the
+ * empty string.
  */
 export function findPlans(directory: string): ReadonlyMap<string, unknown> {
   if (!isDirectory(directory)) return new Map();
@@ -18,7 +18,7 @@ export function findPlans(directory: string): ReadonlyMap<string, unknown> {
   return new Map(
     folders.flatMap((name) => {
       const file = join(directory, name, 'plan.json');
-      const plan = isFile(file) ? jsonIn(file) : null;
+      const plan = isFile(file) ? readJsonFile(file) : null;
       const { host } = asRecord(asRecord(plan).recovery);
       const isPlan = formatNumber(asRecord(plan).format) !== null && typeof host === 'string';
       return isPlan && (name === '' || name === host) ? [[name && `${name}/`, plan] as const] : [];
@@ -26,23 +26,20 @@ export function findPlans(directory: string): ReadonlyMap<string, unknown> {
   );
 }
 
-/** Whether a directory is a bundle of any release. Any directory can have a SHA256SUMS. */
+/** SHA256SUMS alone is not enough, because unrelated directories have one too. */
 export function isBundle(directory: string): boolean {
   return isFile(join(directory, manifestName)) && findPlans(directory).size > 0;
 }
 
-/**
- * What `--lost` and `--tools` gave when a bundle was compiled: hosts that are lost in its plan and not in its
- * inventory, and the tools in its plan.
- */
-export function optionsOf(directory: string) {
+/** Infers the `--lost` and `--tools` options that a bundle was compiled with. */
+export function inferCompileOptions(directory: string) {
   const lostIn = (hosts: unknown) =>
-    listOf(hosts).flatMap((host) => {
+    asArray(hosts).flatMap((host) => {
       const { id, state } = asRecord(host);
       return state === 'lost' ? [String(id)] : [];
     });
   const [plan] = findPlans(directory).values();
-  const declared = lostIn(asRecord(jsonIn(join(directory, 'inventory.json'))).hosts);
+  const declared = lostIn(asRecord(readJsonFile(join(directory, 'inventory.json'))).hosts);
   const lost = lostIn(asRecord(asRecord(plan).cluster).hosts);
   return {
     lost: lost.filter((id) => !declared.includes(id)),
@@ -50,11 +47,11 @@ export function optionsOf(directory: string) {
   };
 }
 
-/** The host that each script of a bundle runs on, by its path. */
+/** Maps each script path to the host it runs on. */
 export type ScriptHosts = ReadonlyMap<string, string>;
 
-/** The same for one plan of any release: each of its scripts has a `path` and a `host`. */
-export function scriptHosts(plan: unknown, folder = ''): ScriptHosts {
+/** Plan formats nest scripts differently, but each script has a `path` and a `host`. */
+export function mapScriptHosts(plan: unknown, folder = ''): ScriptHosts {
   const hosts = new Map<string, string>();
   const search = (value: unknown): void => {
     if (typeof value !== 'object' || value === null) return;
@@ -65,11 +62,8 @@ export function scriptHosts(plan: unknown, folder = ''): ScriptHosts {
   return hosts;
 }
 
-/**
- * The hosts whose scripts an archive for another host leaves out. Only all scripts of a host together can
- * be absent, and never those of every host.
- */
-export function absentHosts(
+/** A host counts as omitted only if all its scripts are missing and another host's are present. */
+export function findAbsentHosts(
   scripts: ScriptHosts,
   isThere: (path: string) => boolean,
 ): ReadonlySet<string> {
@@ -77,19 +71,16 @@ export function absentHosts(
   return new Set(present.size === 0 ? [] : [...scripts.values()].filter((it) => !present.has(it)));
 }
 
-/** By its path, the host of each script that is not in the directory because it runs elsewhere. */
-export function scriptsElsewhere(directory: string): ScriptHosts {
+/** Scripts omitted from a per-host archive, with the hosts they run on. */
+export function findOmittedScripts(directory: string): ScriptHosts {
   const scripts = [...findPlans(directory)].flatMap(([folder, plan]) => [
-    ...scriptHosts(plan, folder),
+    ...mapScriptHosts(plan, folder),
   ]);
-  const absent = absentHosts(new Map(scripts), (path) => exists(join(directory, path)));
+  const absent = findAbsentHosts(new Map(scripts), (path) => exists(join(directory, path)));
   return new Map(scripts.filter(([, host]) => absent.has(host)));
 }
 
-/**
- * The bundle that a path would be inside of, or null. Something new in it would be part of no review, and
- * the bundle could not be packed any more.
- */
+/** Returns the bundle that contains the path, if any. Writing there would invalidate it. */
 export function findEnclosingBundle(path: string): string | null {
   try {
     let folder = dirname(resolve(path));
@@ -100,12 +91,12 @@ export function findEnclosingBundle(path: string): string | null {
       if (folder === dirname(folder)) return null;
     }
   } catch {
-    // What cannot be read here is reported when it is written to.
+    // The write that follows reports the error.
     return null;
   }
 }
 
-function jsonIn(file: string): unknown {
+function readJsonFile(file: string): unknown {
   try {
     return JSON.parse(readFileSync(file, 'utf8'));
   } catch {
@@ -113,6 +104,6 @@ function jsonIn(file: string): unknown {
   }
 }
 
-function listOf(value: unknown): readonly unknown[] {
+function asArray(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : [];
 }

@@ -1,4 +1,4 @@
-// A place -> a hidden directory near it, in which a run prepares what it will rename into place.
+// A hidden directory near the destination, where output is prepared for an atomic rename.
 
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { hostname } from 'node:os';
@@ -6,19 +6,15 @@ import { dirname, join } from 'node:path';
 import { getErrorCode, isSystemError } from '../io/read.ts';
 import { exists } from './tree.ts';
 
-/** The hidden directory of a run. */
 export interface StagingArea {
   readonly directory: string;
-  /** Where the result is made. */
+  /** The path at which to build the output. */
   readonly fresh: string;
-  /** Removes what is not in its place. */
+  /** Removes anything that was not published. */
   readonly close: () => void;
 }
 
-/**
- * Makes the directory where the target will be, or in the first folder above it that exists. So a run that
- * fails leaves no folders. Throws what the file system throws.
- */
+/** Uses the nearest existing ancestor of the target, so a failed run leaves no empty directories. */
 export function openStagingArea(target: string): StagingArea {
   let parent = dirname(target);
   while (!exists(parent)) parent = dirname(parent);
@@ -28,14 +24,14 @@ export function openStagingArea(target: string): StagingArea {
     process.off('exit', close);
     remove(directory);
   };
-  // Also if a signal or a bug ends this run.
+  // Clean up after signals and crashes too.
   process.on('exit', close);
   return { directory, fresh: join(directory, 'new'), close };
 }
 
 const prefix = `.plan-${hostname()}-`;
 
-/** Removes what runs on this machine have left that were killed. */
+/** Removes staging directories left by killed runs on this machine. */
 function removeLeftovers(parent: string): void {
   for (const name of readdirSync(parent)) {
     const [, pid] =
@@ -52,7 +48,7 @@ function isRunning(pid: number): boolean {
   }
 }
 
-/** What cannot be removed now, the next run removes. Its programs may still write there when a run ends. */
+/** Best effort: child processes may still be writing here, and the next run will retry. */
 function remove(directory: string): void {
   try {
     rmSync(directory, { recursive: true, force: true, maxRetries: 10, retryDelay: 20 });

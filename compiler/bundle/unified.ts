@@ -1,12 +1,12 @@
-// Files that differ -> one unified diff. Loaded only if it is asked for.
+// Builds the unified diff for `plan compile --check --diff`.
 
 import { createTwoFilesPatch, FILE_HEADERS_ONLY } from 'diff';
 import type { OnDifference } from './compare.ts';
 
-/** How long one file is compared, in milliseconds. */
+/** Time limit per file, in milliseconds. */
 const limit = 5000;
 
-/** Collects differences as a text that `patch` reads: from the files that are there to the compiled ones. */
+/** Collects a patch that turns the files on disk into the compiled ones. */
 export function unifiedDiff(): { readonly add: OnDifference; readonly text: () => string } {
   const parts: string[] = [];
   return {

@@ -1,4 +1,4 @@
-// Files -> a directory: either the complete new bundle or unchanged. What was there is renamed, never deleted.
+// Writes a bundle atomically. An existing bundle is renamed, never deleted.
 
 import {
   chmodSync,
@@ -16,14 +16,14 @@ import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnos
 import { sha256 } from '../util/sha256.ts';
 import { type Contents, getFileBytes, manifestName } from './bundle.ts';
 import { findEnclosingBundle, isBundle } from './detect.ts';
-import { entries, exists } from './tree.ts';
+import { exists, listEntries } from './tree.ts';
 
-/** Why no bundle can be put at a place; null if one can. Throws what the file system throws. */
+/** Returns a diagnostic if the target cannot safely be replaced. */
 export function checkDestination(target: string): Diagnostic | null {
   const place = resolve(target);
   if (basename(place) === '') return problem('BUN016', target, 'this is the root directory');
   const around = findEnclosingBundle(place);
-  if (around !== null) return problem('BUN006', target, `this is inside of the bundle ${around}`);
+  if (around !== null) return problem('BUN006', target, `this is inside the bundle ${around}`);
   const found = lstatSync(place, { throwIfNoEntry: false });
   if (found === undefined) return null;
   if (found.isSymbolicLink()) return problem('BUN016', target, 'this is a symbolic link');
@@ -37,22 +37,25 @@ export function checkDestination(target: string): Diagnostic | null {
   const [first] = readdirSync(place);
   return first === undefined || isBundle(place)
     ? null
-    : problem('BUN002', target, `${target} holds ${first} and is not a bundle`);
+    : problem('BUN002', target, `${target} contains ${first} and is not a bundle`);
 }
 
 const problem = createDiagnosticFactory({
-  BUN002: ['plan replaces only bundles.', 'Give an empty or new directory, or one with a bundle.'],
+  BUN002: [
+    'plan replaces only bundles.',
+    'Specify a new directory, an empty one or an existing bundle.',
+  ],
   BUN006: [
-    'That bundle would no longer be as reviewed.',
-    'Name a directory outside of it: --out DIRECTORY.',
+    'That bundle would no longer pass verification.',
+    'Pass a directory outside the bundle to --out.',
   ],
   BUN016: [
-    'A bundle takes its place by one rename, so that it is never incomplete.',
-    'Give a directory inside it, or another one: --out DIRECTORY.',
+    'The bundle is installed with an atomic rename, which is not possible here.',
+    'Pass a subdirectory or a different directory to --out.',
   ],
 });
 
-/** Writes the files to a new directory, and returns their paths. Other work can run in between. */
+/** Writes the files to a new directory and returns their paths. */
 export async function stageFiles(fresh: string, files: Contents): Promise<readonly string[]> {
   const paths: string[] = [];
   const folders = new Set<string>();
@@ -70,24 +73,22 @@ export async function stageFiles(fresh: string, files: Contents): Promise<readon
     writeFileSync(path, getFileBytes(file));
     chmodSync(path, file.mode);
     paths.push(file.path);
-    // A signal is heard only between two turns of the event loop.
+    // Yield to the event loop so that signal handlers can run.
     if (paths.length % 32 === 0) await nextTurn();
   }
   return paths;
 }
 
-/** What became of a target. */
 export interface Published {
   readonly state: 'written' | 'unchanged';
-  /** The bundle that was there, if there was another one. */
+  /** The previous bundle, if it was different. */
   readonly replaced: Replaced | null;
 }
 
-/** A bundle that made room for another one. */
 export interface Replaced {
   /** The sha256 of its SHA256SUMS. */
   readonly manifest: string;
-  /** Its name now, next to the new one. */
+  /** The name it was renamed to. */
   readonly keptAs: string;
 }
 
@@ -117,9 +118,9 @@ function freeName(target: string): string {
 
 /** Whether two directories hold the same files, with the same bytes and modes. */
 function isSame(one: string, other: string): boolean {
-  const paths = entries(one);
+  const paths = listEntries(one);
   return (
-    paths.join('\n') === entries(other).join('\n') &&
+    paths.join('\n') === listEntries(other).join('\n') &&
     paths.every((path) => {
       const [a, b] = [join(one, path), join(other, path)];
       return lstatSync(a).mode === lstatSync(b).mode && readFileSync(a).equals(readFileSync(b));

@@ -1,18 +1,18 @@
-// Scripts on disk -> findings of `bash -n`, which reads a script without running it.
+// Checks script syntax with `bash -n`.
 
 import { which } from 'zx/core';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { runProcess } from '../io/process.ts';
 
-const atOnce = 4;
+const concurrency = 4;
 const timeoutMs = 60_000;
 
-/** What the scripts are written for; macOS has 3.2. */
-const oldest = '4.4';
+/** The oldest bash that the scripts support. macOS ships 3.2. */
+const minVersion = '4.4';
 
 /**
- * Findings about the scripts at these paths of a directory; CHK012 if there is no bash. Or why they were
- * not checked: an older bash calls good scripts wrong.
+ * Returns the syntax errors, or the reason for skipping the check: an old bash rejects valid
+ * scripts.
  */
 export async function checkSyntax(
   directory: string,
@@ -23,12 +23,12 @@ export async function checkSyntax(
   const options = { cwd: directory, timeoutMs };
   const { stdout } = await runProcess(bash, ['-c', 'echo "$BASH_VERSION"'], options);
   const version = /^\d+\.\d+/u.exec(stdout)?.[0] ?? 'unknown';
-  if (version.localeCompare(oldest, 'en', { numeric: true }) < 0) {
-    return `"bash -n" was left out: bash ${version} of this machine cannot read scripts for bash ${oldest} and newer`;
+  if (version.localeCompare(minVersion, 'en', { numeric: true }) < 0) {
+    return `skipped "bash -n": found bash ${version}, but the scripts require ${minVersion} or newer`;
   }
   const findings: Diagnostic[] = [];
-  for (let next = 0; next < paths.length; next += atOnce) {
-    const some = paths.slice(next, next + atOnce).map(async (path) => {
+  for (let next = 0; next < paths.length; next += concurrency) {
+    const some = paths.slice(next, next + concurrency).map(async (path) => {
       const { status, firstLine } = await runProcess(bash, ['-n', '--', path], options);
       return status === 0 ? [] : [finding(path, firstLine ?? 'bash reports a syntax error')];
     });
@@ -51,6 +51,6 @@ function noBash(): Diagnostic {
   return createDiagnostic('CHK012', 'bash', {
     what: 'bash is not on the PATH',
     why: '"bash -n" checks every script before it is written.',
-    remedy: `Install bash ${oldest} or newer.`,
+    remedy: `Install bash ${minVersion} or newer.`,
   });
 }

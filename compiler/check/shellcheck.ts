@@ -1,4 +1,4 @@
-// Scripts on disk -> findings of ShellCheck, or the reason why there is no ShellCheck.
+// Runs ShellCheck and converts its findings to diagnostics.
 
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
@@ -6,8 +6,8 @@ import { dirname, join } from 'node:path';
 import * as z from 'zod';
 import { createDiagnostic, type Diagnostic, sortDiagnostics } from '../diagnostics/diagnostic.ts';
 import { runProcess } from '../io/process.ts';
+import { findShellcheck, type Tool } from './find-shellcheck.ts';
 import { type ScriptText, sheetsOf } from './shapes.ts';
-import { findTool, type Tool } from './tool.ts';
 
 /** The ShellCheck that was used, or why there is none. */
 export type Linter = (
@@ -18,62 +18,59 @@ export type Linter = (
   readonly unchecked?: string;
 };
 
-/** The linter and its findings. */
 export interface LintResult {
   readonly linter: Linter;
   readonly findings: readonly Diagnostic[];
 }
 
-/** How the scripts are linted. */
 export interface LintOptions {
-  /** A path or a name; null: the one on the PATH, or else the one of the npm wrapper. */
+  /** The value of --shellcheck. If null, the PATH is tried, then the npm wrapper. */
   readonly given: string | null;
-  /** Whether the functions are linted, too. They are the same in every bundle, and plan's tests do it. */
+  /** Also lint the shared functions. They do not depend on the inventory, so only tests set this. */
   readonly complete?: boolean;
-  /** Where a directory for temporary files is made and removed. */
-  readonly room?: string;
-  /** Limit of each run, in milliseconds. One takes seconds, on a busy machine a minute. */
+  /** The parent directory for temporary files. */
+  readonly tempDir?: string;
+  /** Timeout per ShellCheck process, in milliseconds. */
   readonly limit?: number;
-  /** Whether it is worth to wait for a download. */
+  /** Whether to wait for a slow download. */
   readonly isRequired?: boolean;
-  /** Gets what is being done. */
   readonly progress?: (doing: string) => void;
 }
 
-/** Lints the scripts at these paths of a directory, on every processor. */
+/** Lints one script of each shape, using all processors. */
 export async function lintScripts(
   directory: string,
   paths: readonly string[],
   {
     given,
     complete = false,
-    room: base = tmpdir(),
+    tempDir: base = tmpdir(),
     limit = 180_000,
     isRequired = false,
     progress = () => {},
   }: LintOptions,
 ): Promise<LintResult> {
   progress('Looking for ShellCheck');
-  const tool = await findTool(given, isRequired);
+  const tool = await findShellcheck(given, isRequired);
   if (typeof tool === 'string') return { linter: { found: false, because: tool }, findings: [] };
   const { from, version } = tool;
   const texts = paths.map((path) => ({ path, text: readFileSync(join(directory, path), 'utf8') }));
-  const sheets = sheetsOf(texts, complete);
-  const room = mkdtempSync(join(base, 'lint-'));
+  const scripts = sheetsOf(texts, complete);
+  const tempDir = mkdtempSync(join(base, 'lint-'));
   try {
-    // In one go: what is still being written when a signal ends this run cannot be removed.
-    for (const { path, text } of sheets) {
-      mkdirSync(dirname(join(room, path)), { recursive: true });
-      writeFileSync(join(room, path), text);
+    // Write synchronously, so that cleanup after a signal does not race with pending writes.
+    for (const { path, text } of scripts) {
+      mkdirSync(dirname(join(tempDir, path)), { recursive: true });
+      writeFileSync(join(tempDir, path), text);
     }
     let done = 0;
     const count = (some: number) => {
       done += some;
-      progress(`Linting with ShellCheck ${version}: ${done} of ${sheets.length} parts`);
+      progress(`Linting with ShellCheck ${version}: ${done} of ${scripts.length} distinct scripts`);
     };
     count(0);
-    const findings = await inParallel(batches(sheets), async (batch) => {
-      const found = await findingsOf(tool, room, batch, limit);
+    const findings = await inParallel(splitIntoBatches(scripts), async (batch) => {
+      const found = await runShellcheck(tool, tempDir, batch, limit);
       if (typeof found !== 'string') count(batch.length);
       return found;
     });
@@ -83,28 +80,28 @@ export async function lintScripts(
     const linter = { found: true, from, version } as const;
     return { linter, findings: sortDiagnostics(findings.flat()) };
   } finally {
-    rmSync(room, { recursive: true, force: true });
+    rmSync(tempDir, { recursive: true, force: true });
   }
 }
 
-/** Sheets that one run of ShellCheck reads, the largest first. It takes time to start. */
-function batches(sheets: readonly ScriptText[]): readonly (readonly string[])[] {
+/** Batches scripts, largest first, to amortize ShellCheck's startup time. */
+function splitIntoBatches(scripts: readonly ScriptText[]): readonly (readonly string[])[] {
   const linesAtOnce = 1500;
   const all: string[][] = [];
   let lines = Number.POSITIVE_INFINITY;
-  const sized = sheets.map(({ path, text }) => ({ path, lines: text.split('\n').length }));
-  for (const sheet of sized.sort((a, b) => b.lines - a.lines)) {
-    if (lines + sheet.lines > linesAtOnce) {
+  const sized = scripts.map(({ path, text }) => ({ path, lines: text.split('\n').length }));
+  for (const script of sized.sort((a, b) => b.lines - a.lines)) {
+    if (lines + script.lines > linesAtOnce) {
       all.push([]);
       lines = 0;
     }
-    all.at(-1)?.push(sheet.path);
-    lines += sheet.lines;
+    all.at(-1)?.push(script.path);
+    lines += script.lines;
   }
   return all;
 }
 
-/** What each item gives, with one at a time on each processor; or the first failure. */
+/** Runs one task per processor and stops at the first failure, which is a string. */
 async function inParallel<Item, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result | string>,
@@ -125,8 +122,8 @@ async function inParallel<Item, Result>(
   return failure ?? results;
 }
 
-/** What ShellCheck prints in its format json1. */
-const printed = z.object({
+/** ShellCheck's json1 output. */
+const outputSchema = z.object({
   comments: z.array(
     z.object({
       file: z.string(),
@@ -141,8 +138,8 @@ const printed = z.object({
   ),
 });
 
-/** The findings in these sheets, or why there are none to rely on. */
-async function findingsOf(
+/** Returns the findings, or the reason why ShellCheck failed. */
+async function runShellcheck(
   tool: Tool,
   directory: string,
   paths: readonly string[],
@@ -151,11 +148,11 @@ async function findingsOf(
   const args = ['--norc', '--format=json1', '--severity=style', '--', ...paths];
   const ran = await runProcess(tool.command, args, { cwd: directory, timeoutMs: limit });
   const { stdout, failure, status } = ran;
-  // 0 is no finding and 1 is some; with any other status, files were not read.
+  // ShellCheck exits with 1 for findings and with higher statuses for its own errors.
   if (failure !== null || status === null || status > 1) {
-    return failure ?? `it ended with status ${status}: ${ran.firstLine ?? 'no output'}`;
+    return failure ?? `exited with status ${status}: ${ran.firstLine ?? 'no output'}`;
   }
-  const comments = commentsIn(stdout);
+  const comments = parseComments(stdout);
   if (comments === null) return `its result cannot be read: ${ran.firstLine ?? 'no output'}`;
   return comments.map((comment) => {
     const { file, line, column, endLine, endColumn } = comment;
@@ -172,12 +169,12 @@ async function findingsOf(
   });
 }
 
-function commentsIn(stdout: string): z.output<typeof printed>['comments'] | null {
+function parseComments(stdout: string): z.output<typeof outputSchema>['comments'] | null {
   // The npm wrapper may print lines of its own first.
   const start = stdout.indexOf('{"comments"');
   if (start < 0) return null;
   try {
-    const read = printed.safeParse(JSON.parse(stdout.slice(start)));
+    const read = outputSchema.safeParse(JSON.parse(stdout.slice(start)));
     return read.success ? read.data.comments : null;
   } catch {
     return null;

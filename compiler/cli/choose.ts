@@ -1,13 +1,18 @@
-// `plan choose`: the evidence of several hosts, compared; and the bundle of the host that holds the most.
+// `plan choose` picks the recovery host from triage reports and can compile its bundle.
 
 import { Command } from 'commander';
 import type { Choice } from '../pipeline/choose.ts';
-import { bundleWords, type CheckOptions, checkOptions, withProgress } from './bundle-options.ts';
+import {
+  type CheckOptions,
+  checkOptions,
+  formatBundleResult,
+  withProgress,
+} from './bundle-options.ts';
 import { setHelp } from './help.ts';
 import {
-  commas,
   type InventoryOptions,
-  lostIds,
+  parseIdList,
+  parseLostIds,
   strictOption,
   toolsOption,
 } from './inventory-options.ts';
@@ -19,26 +24,23 @@ interface ChooseOptions extends CheckOptions, InventoryOptions {
   readonly without?: readonly string[];
 }
 
-/** `plan choose` */
 export function chooseCommand(): Command {
   const command = new Command('choose')
-    .description(
-      'Compare the evidence of triage.sh, and compile the bundle of the best recovery host.',
-    )
-    .argument('<files...>', 'files of triage.sh --json, and the inventory as the last one')
-    .option('--out <directory>', 'write the bundle of the chosen host to this directory')
-    .option('--lost <ids>', 'ids of lost hosts, separated by commas', lostIds)
-    .option('--without <ids>', 'leave out hosts whose data cannot be read', commas)
+    .description('Choose the recovery host from triage.sh reports.')
+    .argument('<files...>', 'triage.sh --json reports, followed by the inventory')
+    .option('--out <directory>', "compile the chosen host's bundle into this directory")
+    .option('--lost <ids>', 'comma-separated ids of the lost hosts', parseLostIds)
+    .option('--without <ids>', 'exclude hosts whose data is unreadable', parseIdList)
     .option(...toolsOption)
     .option(...strictOption);
   return setHelp(checkOptions(command).action(run), {
     examples: {
-      'plan choose evidence-*.json inventory.json': 'which host holds the most?',
+      'plan choose evidence-*.json inventory.json': 'find the host with the highest etcd revision',
       'plan choose evidence-*.json inventory.json --lost host-3 --out recovery':
-        'and the bundle to recover on it',
+        'also compile a bundle that recovers on that host',
     },
     exits: { 0: 'a recovery host is recommended', 1: 'problems found', 2: 'could not run' },
-    remark: 'The rules are those of triage.sh --compare.',
+    remark: 'Uses the same rules as triage.sh --compare.',
   });
 }
 
@@ -50,7 +52,7 @@ async function run(
   const inventory = files.at(-1);
   const evidence = files.slice(0, -1);
   if (inventory === undefined || evidence.length === 0) {
-    exitWithUsage(command, 'files of evidence are needed, and the inventory after them');
+    exitWithUsage(command, 'expected one or more triage reports, followed by the inventory');
   }
   const { lost = [], without = [], strict = false, out, tools = null } = options;
   const destination = out === undefined ? null : { directory: out, compareOnly: false };
@@ -60,11 +62,11 @@ async function run(
     chooseFromEvidence(evidence, inventory, request, checks),
   );
   if ((await printReport(chosen, options)) && chosen.result !== null)
-    print(choiceWords(chosen.result));
+    print(formatChoice(chosen.result));
 }
 
-/** The comparison and the bundle. Problems are printed as diagnostics. */
-function choiceWords({ comparison, bundle }: NonNullable<Choice['result']>): string {
+/** Omits the problems, which are printed as diagnostics. */
+function formatChoice({ comparison, bundle }: NonNullable<Choice['result']>): string {
   const lines = comparison.lines.filter((line) => !line.startsWith('PROBLEM: '));
-  return `${lines.join('\n')}\n${bundle === null ? '' : bundleWords(bundle)}`;
+  return `${lines.join('\n')}\n${bundle === null ? '' : formatBundleResult(bundle)}`;
 }

@@ -1,14 +1,13 @@
-// The commander definitions -> what shell completion and the man page say about them.
+// Extracts the command metadata that shell completion and the man page need.
 
 import type { Command } from 'commander';
 import { codes } from '../diagnostics/codes.ts';
 
-/** What a shell offers for a value. */
-export type Value =
+/** How a shell completes a value. */
+export type Completion =
   | { readonly kind: 'file' | 'directory' | 'none' }
   | { readonly kind: 'words' | 'words-or-file'; readonly words: readonly string[] };
 
-/** One option of a command. */
 export interface OptionModel {
   /** As the help shows it, such as `--out <directory>`. */
   readonly flags: string;
@@ -17,37 +16,33 @@ export interface OptionModel {
   readonly long: string;
   readonly description: string;
   /** Null: it takes no value. */
-  readonly value: Value | null;
+  readonly value: Completion | null;
 }
 
-/** One argument of a command. */
-interface SurfaceArgument {
+interface ArgumentModel {
   readonly name: string;
   readonly description: string;
-  /** Whether it can be repeated. */
   readonly variadic: boolean;
-  readonly value: Value;
+  readonly value: Completion;
 }
 
-/** One command. */
 export interface CommandModel {
   readonly name: string;
   readonly description: string;
   /** As the help shows it, such as `plan compile [options] <inventory>`. */
   readonly usage: string;
-  readonly arguments: readonly SurfaceArgument[];
+  readonly arguments: readonly ArgumentModel[];
   readonly options: readonly OptionModel[];
   readonly definition: Command;
 }
 
-/** A program and its commands. */
 export interface ProgramModel {
   readonly plan: CommandModel;
   readonly commands: readonly CommandModel[];
 }
 
-/** What a value is, by the name that the help gives it. */
-const values: Readonly<Record<string, Value>> = {
+/** Completions by placeholder name, such as `<directory>`. */
+const values: Readonly<Record<string, Completion>> = {
   inventory: { kind: 'file' },
   plan: { kind: 'file' },
   bundle: { kind: 'file' },
@@ -64,19 +59,19 @@ const values: Readonly<Record<string, Value>> = {
   url: { kind: 'none' },
 };
 
-/** The surface of a program. Throws if a value has a name that is not known here. */
+/** Throws if a placeholder has no completion defined. */
 export function buildCommandModel(program: Command): ProgramModel {
-  return { plan: surface(program), commands: program.commands.map(surface) };
+  return { plan: describeCommand(program), commands: program.commands.map(describeCommand) };
 }
 
-function surface(command: Command): CommandModel {
+function describeCommand(command: Command): CommandModel {
   const help = command.createHelp();
   return {
     name: command.name(),
     description: command.description(),
     usage: help.commandUsage(command),
     arguments: command.registeredArguments.map((argument) => {
-      const value = valueNamed(argument.name(), argument.argChoices);
+      const value = getCompletion(argument.name(), argument.argChoices);
       const { variadic } = argument;
       return {
         name: argument.name(),
@@ -92,16 +87,16 @@ function surface(command: Command): CommandModel {
       description: help.optionDescription(option),
       value:
         option.required || option.optional
-          ? valueNamed(/[<[]([a-z]+)/u.exec(option.flags)?.[1] ?? '', option.argChoices)
+          ? getCompletion(/[<[]([a-z]+)/u.exec(option.flags)?.[1] ?? '', option.argChoices)
           : null,
     })),
     definition: command,
   };
 }
 
-function valueNamed(name: string, choices: readonly string[] | undefined): Value {
+function getCompletion(name: string, choices: readonly string[] | undefined): Completion {
   if (choices !== undefined) return { kind: 'words', words: choices };
   const value = values[name];
-  if (value === undefined) throw new Error(`what a shell offers for <${name}> is not known`);
+  if (value === undefined) throw new Error(`no shell completion is defined for <${name}>`);
   return value;
 }

@@ -1,4 +1,4 @@
-// `plan compile`: an inventory becomes a bundle.
+// `plan compile` turns an inventory into a bundle.
 
 import { type Command, Option } from 'commander';
 import { type CheckOptions, checkOptions, withBundle } from './bundle-options.ts';
@@ -6,7 +6,7 @@ import { setHelp } from './help.ts';
 import {
   type InventoryOptions,
   inventoryCommand,
-  once,
+  parseSingleValue,
   strictOption,
   toolsOption,
 } from './inventory-options.ts';
@@ -19,20 +19,19 @@ interface CompileOptions extends CheckOptions, InventoryOptions {
   readonly tools?: string;
 }
 
-/** `plan compile` */
 export function compileCommand(): Command {
   const command = inventoryCommand(
     'compile',
-    'Compile an inventory into a bundle of scripts, runbook and plan.',
+    'Compile an inventory into recovery scripts and a runbook.',
   )
     .option(
       '--out <directory>',
-      'write the bundle to this directory (default: one with the name of the cluster, next to the inventory)',
+      'output directory (default: the cluster name, next to the inventory)',
     )
     .addOption(
-      new Option('--check <directory>', 'write nothing; report differences from this bundle')
+      new Option('--check <directory>', 'compare with this bundle instead of writing one')
         .conflicts('out')
-        .argParser(once),
+        .argParser(parseSingleValue),
     )
     .option('--diff', 'with --check: show the differences as a unified diff')
     .option(...toolsOption)
@@ -40,16 +39,18 @@ export function compileCommand(): Command {
   return setHelp(checkOptions(command).action(run), {
     examples: {
       'plan compile inventory.json': 'write a bundle to a directory next to the inventory',
-      'plan compile inventory.json --lost host-2,host-3 --out recovery': 'declare two losses',
-      'plan compile inventory.json --check recovery --diff': 'is recovery/ still up to date?',
-      'plan compile inventory.json --tools releases': 'with the etcd tools and jq in releases/',
+      'plan compile inventory.json --lost host-2,host-3 --out recovery':
+        'compile for the loss of two hosts',
+      'plan compile inventory.json --check recovery --diff': 'check that recovery/ is up to date',
+      'plan compile inventory.json --tools releases':
+        'bundle the etcd tools, jq and age found in releases/',
     },
   });
 }
 
 async function run(inventory: string, options: CompileOptions, command: Command): Promise<void> {
   const { lost = [], strict = false, out, check, diff = false, tools = null } = options;
-  if (diff && check === undefined) exitWithUsage(command, '--diff is for --check DIRECTORY');
+  if (diff && check === undefined) exitWithUsage(command, '--diff requires --check DIRECTORY');
   const directory = check ?? out;
   const destination =
     directory === undefined ? null : { directory, compareOnly: check !== undefined, diff };

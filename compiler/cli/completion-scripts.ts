@@ -1,7 +1,6 @@
-// The surface of `plan` -> completion scripts for bash, zsh and fish. They know the commands, options
-// and values of this version, so that a shell never has to start plan.
+// Generates static completion scripts, so that the shell never has to start plan.
 
-import type { CommandModel, OptionModel, ProgramModel, Value } from './command-model.ts';
+import type { CommandModel, Completion, OptionModel, ProgramModel } from './command-model.ts';
 
 /** For bash 3.2 and newer. */
 export function bash({ plan, commands }: ProgramModel): string {
@@ -80,7 +79,7 @@ complete -F _plan plan
 `;
 }
 
-function bashOffer(value: Value): string {
+function bashOffer(value: Completion): string {
   switch (value.kind) {
     case 'file':
       return '_plan_paths -f';
@@ -95,7 +94,7 @@ function bashOffer(value: Value): string {
   }
 }
 
-/** For zsh 5. To be read with source, or to be put into a directory of $fpath as _plan. */
+/** For zsh 5. Source it, or install it as _plan in $fpath. */
 export function zsh({ plan, commands }: ProgramModel): string {
   const described = commands.map(({ name, description }) => {
     return `        ${quote(`${name}:${description.replaceAll(':', '\\:')}`)}`;
@@ -154,7 +153,7 @@ function zshOption({ short, long, description, value }: OptionModel): string {
   return `{${short},${long}}${quote(`[${words}]${takes}`)}`;
 }
 
-function zshOffer(value: Value): string {
+function zshOffer(value: Completion): string {
   switch (value.kind) {
     case 'file':
       return '_files';
@@ -196,7 +195,7 @@ function fishOption({ short, long, description, value }: OptionModel): string {
   return [...names, ...takes, `-d ${fishQuote(description)}`].join(' ');
 }
 
-function fishOffer(value: Value): string {
+function fishOffer(value: Completion): string {
   switch (value.kind) {
     case 'file':
       return '-F';

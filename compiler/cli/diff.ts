@@ -1,15 +1,14 @@
-// `plan diff`: what differs between two bundles or two plans.
+// `plan diff` compares two bundles or plans.
 
 import { Command } from 'commander';
 import { setHelp } from './help.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
-/** `plan diff` */
 export function diffCommand(): Command {
   const command = new Command('diff')
-    .description('Show in words what differs between two bundles or two plans.')
-    .argument('<old>', 'directory of a bundle, or a plan.json')
-    .argument('<new>', 'directory of a bundle, or a plan.json');
+    .description('Show the differences between two bundles or plans.')
+    .argument('<old>', 'bundle directory or plan.json')
+    .argument('<new>', 'bundle directory or plan.json');
   return setHelp(outputOptions(command).action(run), {
     examples: { 'plan diff recovery recovery-2': 'show what changed, value by value' },
     exits: { 0: 'same', 1: 'different', 2: 'could not run' },
@@ -17,20 +16,19 @@ export function diffCommand(): Command {
 }
 
 async function run(old: string, now: string, options: OutputOptions): Promise<void> {
-  const [{ openDiffInput: openSide }, { diffBundles: diff }, { formatDiff: differenceWords }] =
-    await Promise.all([
-      import('../review/diff-input.ts'),
-      import('../review/diff.ts'),
-      import('../review/format-diff.ts'),
-    ]);
-  const [before, after] = [await openSide(old), await openSide(now)];
+  const [{ openDiffInput }, { diffBundles }, { formatDiff }] = await Promise.all([
+    import('../review/diff-input.ts'),
+    import('../review/diff.ts'),
+    import('../review/format-diff.ts'),
+  ]);
+  const [before, after] = [await openDiffInput(old), await openDiffInput(now)];
   if (!('scripts' in before && 'scripts' in after)) {
     const diagnostics = [before, after].flatMap((side) => ('scripts' in side ? [] : [...side]));
     await printReport({ exit: 2, diagnostics, result: null }, options);
     return;
   }
-  const result = diff(before, after);
+  const result = diffBundles(before, after);
   if (await printReport({ exit: result.same ? 0 : 1, diagnostics: [], result }, options)) {
-    print(differenceWords(result));
+    print(formatDiff(result));
   }
 }

@@ -1,4 +1,4 @@
-// `plan emit`: a plan becomes its bundle again.
+// `plan emit` regenerates a bundle from its plan.
 
 import { Command } from 'commander';
 import { type CheckOptions, checkOptions, withBundle } from './bundle-options.ts';
@@ -8,10 +8,9 @@ interface EmitOptions extends CheckOptions {
   readonly out: string;
 }
 
-/** `plan emit` */
 export function emitCommand(): Command {
   const command = new Command('emit')
-    .description('Write the bundle again from its plan.json.')
+    .description('Regenerate a bundle from its plan.json.')
     .argument('<plan>', 'plan.json of a bundle')
     .requiredOption('--out <directory>', 'write the bundle to this directory');
   return setHelp(checkOptions(command).action(run), {

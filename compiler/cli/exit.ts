@@ -1,4 +1,4 @@
-// How a run of plan ends that has no result: an error of the operating system, a bug, a signal.
+// Handles abnormal exits: system errors, internal errors and signals.
 
 import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -6,7 +6,7 @@ import { createDiagnostic } from '../diagnostics/diagnostic.ts';
 import { getErrorMessage, isSystemError } from '../io/read.ts';
 import { type OutputOptions, printReport } from './output.ts';
 
-/** Prints why a command did not finish. Only a bug of ours shows where it was thrown. */
+/** Reports an uncaught error. Only internal errors get a stack trace. */
 export async function reportFailure(error: unknown, args: readonly string[]): Promise<void> {
   const isBug = !isSystemError(error);
   const what = isBug
@@ -21,16 +21,20 @@ export async function reportFailure(error: unknown, args: readonly string[]): Pr
       ? {
           what: `internal error: ${what}`,
           why: 'This is a bug in plan.',
-          remedy: 'Please report it, with the lines that follow.',
+          remedy: 'Please report it and include the stack trace below.',
         }
-      : { what, why: 'The command cannot go on.', remedy: 'Fix the reason and run it again.' },
+      : {
+          what,
+          why: 'The command cannot continue.',
+          remedy: 'Fix the cause and run the command again.',
+        },
   );
-  await printReport({ exit: 2, diagnostics: [found], result: null }, formOf(args));
+  await printReport({ exit: 2, diagnostics: [found], result: null }, detectOutputFormat(args));
   if (isBug && error instanceof Error) process.stderr.write(`${error.stack}\n`);
 }
 
-/** The form of the output that the arguments ask for, also if they could not be read. */
-function formOf(args: readonly string[]): OutputOptions {
+/** Finds the requested output format even if argument parsing failed. */
+function detectOutputFormat(args: readonly string[]): OutputOptions {
   const at = args.indexOf('--format');
   const named = at < 0 ? args.find((each) => each.startsWith('--format='))?.slice(9) : args[at + 1];
   const format = (['json', 'github', 'sarif'] as const).find((each) => each === named);
@@ -38,7 +42,7 @@ function formOf(args: readonly string[]): OutputOptions {
   return format === undefined ? {} : { format };
 }
 
-/** Streams that fail: a reader that has seen enough is no error, a full disk is one. */
+/** Ignores a closed pipe, but fails on other write errors such as a full disk. */
 export function watchOutput(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') return;
@@ -47,22 +51,22 @@ export function watchOutput(): void {
       `plan: error[RUN003]: standard output cannot be written: ${getErrorMessage(error)}\n`,
     );
   });
-  // There is no other place to complain in.
+  // There is nowhere left to report this.
   process.stderr.on('error', () => {});
 }
 
-/** Ctrl-C, the end of a session and kill: a message and 128 + number; what was begun is undone on exit. */
+/** Exits with 128 plus the signal number. Exit handlers do the cleanup. */
 export function watchSignals(): void {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     if (isIgnored(constants.signals[signal])) continue;
     process.once(signal, () => {
-      process.stderr.write(`plan: stopped by ${signal}; what was not finished was removed\n`);
+      process.stderr.write(`plan: stopped by ${signal}; incomplete output was removed\n`);
       process.exit(128 + constants.signals[signal]);
     });
   }
 }
 
-/** Whether the parent wants a signal ignored, as nohup does. Only Linux says. */
+/** Whether the parent ignores the signal, as nohup does. Only detectable on Linux. */
 function isIgnored(number: number): boolean {
   try {
     const status = readFileSync('/proc/self/status', 'utf8');

@@ -1,4 +1,4 @@
-// `plan explain`: the list of diagnostic codes, the page of one, or the steps of a plan.
+// `plan explain` describes diagnostic codes and lists the steps of a plan.
 
 import { existsSync } from 'node:fs';
 import { Command } from 'commander';
@@ -14,16 +14,16 @@ import type { GuideRow } from '../emit/runbook/guide.ts';
 import { setHelp } from './help.ts';
 import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
-/** `plan explain` */
 export function explainCommand(): Command {
   const command = new Command('explain')
-    .description('List the diagnostic codes, explain one, or list the steps of a plan.json.')
-    .argument('[what]', 'a code such as INV034, a word of its title, or a plan.json file');
+    .description('Explain a diagnostic code, or list the steps of a plan.')
+    .argument('[what]', 'a code such as INV034, a word from its title, or a plan.json');
   return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan explain': 'list all codes',
-      'plan explain INV034': 'show the page of this code',
-      'plan explain recovery/plan.json': 'list the steps of the guide with their scripts',
+      'plan explain INV034': 'explain this code',
+      'plan explain recovery/plan.json':
+        'list the steps of the eight recovery phases and their scripts',
     },
   });
 }
@@ -34,11 +34,11 @@ async function run(
   command: Command,
 ): Promise<void> {
   if (what === undefined) return listCodes(options);
-  const page = explainCode(what);
-  if (page !== null) {
+  const explanation = explainCode(what);
+  if (explanation !== null) {
     const code = what.toUpperCase();
     const result = isCode(code) ? { code, ...codes[code] } : null;
-    if (await printReport({ exit: 0, diagnostics: [], result }, options)) print(page);
+    if (await printReport({ exit: 0, diagnostics: [], result }, options)) print(explanation);
     return;
   }
   if (what === '-' || existsSync(what)) return explainPlan(what, options);
@@ -75,23 +75,23 @@ async function explainPlan(file: string, options: OutputOptions): Promise<void> 
     await printReport(read.outcome, options);
     return;
   }
-  const [{ buildGuideRows: guideRows }, { loadTemplates }] = await Promise.all([
+  const [{ buildGuideRows }, { loadTemplates }] = await Promise.all([
     import('../emit/runbook/guide.ts'),
     import('../emit/templates.ts'),
   ]);
-  const result = guideRows(read.plan, loadTemplates());
+  const result = buildGuideRows(read.plan, loadTemplates());
   if (!(await printReport({ exit: 0, diagnostics: [], result }, options))) return;
   print(`${read.plan.name}: ${read.plan.quorum.words}\n`);
-  for (const row of result) print(rowWords(row));
+  for (const row of result) print(formatStep(row));
 }
 
-function rowWords({ guide, title, scripts, because }: GuideRow): string {
+function formatStep({ guide, title, scripts, because }: GuideRow): string {
   const lines = [
     `\n${guide.padEnd(5)} ${title}`,
     ...scripts.map(({ path, when, host }) => {
       return `      ${path} on ${host}${when === 'always' ? '' : ` (${when})`}`;
     }),
-    ...because.map((reason) => `      left out: ${reason}`),
+    ...because.map((reason) => `      skipped: ${reason}`),
   ];
   return `${lines.join('\n')}\n`;
 }

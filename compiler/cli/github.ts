@@ -1,10 +1,9 @@
-// Diagnostics -> workflow commands, which GitHub Actions shows as annotations of the changed lines.
+// Formats diagnostics as GitHub Actions annotations.
 
 import type { Diagnostic } from '../diagnostics/diagnostic.ts';
 import { escapeInvisible } from '../util/characters.ts';
 
-/** One line for each diagnostic. */
-export function githubLines(diagnostics: readonly Diagnostic[]): string {
+export function formatGithubAnnotations(diagnostics: readonly Diagnostic[]): string {
   return diagnostics.map(line).join('');
 }
 
@@ -14,7 +13,7 @@ function line({ severity, code, file, what, why, remedy, ...at }: Diagnostic): s
     line: at.line,
     col: at.column,
     endLine: at.endLine,
-    // GitHub counts to the last character, and takes columns only within one line.
+    // GitHub's end column is inclusive, and only valid for single-line spans.
     endColumn:
       at.endLine === at.line && at.endColumn !== null && at.column !== null
         ? Math.max(at.column, at.endColumn - 1)
@@ -24,7 +23,9 @@ function line({ severity, code, file, what, why, remedy, ...at }: Diagnostic): s
   const list = Object.entries(properties)
     .filter(([, value]) => value !== null)
     .map(([key, value]) => `${key}=${property(escapeInvisible(String(value)))}`);
-  const message = [what, `why: ${why}`, `do: ${remedy}`].map((text) => data(escapeInvisible(text)));
+  const message = [what, `why: ${why}`, `fix: ${remedy}`].map((text) =>
+    data(escapeInvisible(text)),
+  );
   const command = severity === 'note' ? 'notice' : severity;
   return `::${command} ${list.join(',')}::${message.join('%0A')}\n`;
 }

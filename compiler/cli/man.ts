@@ -4,7 +4,6 @@ import { Command } from 'commander';
 import { setHelp } from './help.ts';
 import { print } from './output.ts';
 
-/** `plan man` */
 export function manCommand(): Command {
   const command = new Command('man').description('Print the manual page.');
   return setHelp(command.action(run), {
@@ -16,9 +15,9 @@ export function manCommand(): Command {
 }
 
 async function run(_: unknown, command: Command): Promise<void> {
-  const [{ buildCommandModel: surfaceOf }, { manual }] = await Promise.all([
+  const [{ buildCommandModel }, { renderManPage }] = await Promise.all([
     import('./command-model.ts'),
     import('./manual.ts'),
   ]);
-  print(manual(surfaceOf(command.parent ?? command)));
+  print(renderManPage(buildCommandModel(command.parent ?? command)));
 }

@@ -1,30 +1,33 @@
-// The surface of `plan` -> a manual page in the macros of man.
+// Renders the manual page in roff.
 
 import { getVersion } from '../util/version.ts';
 import type { CommandModel, OptionModel, ProgramModel } from './command-model.ts';
-import { exitWords, getHelp } from './help.ts';
+import { formatExitStatuses, getHelp } from './help.ts';
 
-/** The page, for section 1 of the manual. */
-export function manual({ plan, commands }: ProgramModel): string {
+export function renderManPage({ plan, commands }: ProgramModel): string {
   return `${[
     `.TH PLAN 1 "" "plan ${getVersion()}" "User Commands"`,
     '.SH NAME',
     'plan \\- recover a pgEdge Control Plane from total quorum loss',
     '.SH SYNOPSIS',
-    ...commands.flatMap(({ usage }) => ['.br', text(usage)]),
+    ...commands.flatMap(({ usage }) => ['.br', escapeRoff(usage)]),
     '.SH DESCRIPTION',
-    text(plan.description),
+    escapeRoff(plan.description),
     ...paragraphs(description),
+    '.SH WORKFLOW',
+    ...Object.entries(workflow).flatMap(([when, steps]) => entry(when, steps)),
     '.SH COMMANDS',
     ...commands.flatMap(commandSection),
     '.SH EXIT STATUS',
-    text(`Unless a command says otherwise: ${exitWords(getHelp(plan.definition))}`),
+    escapeRoff(`Unless a command says otherwise: ${formatExitStatuses(getHelp(plan.definition))}`),
+    '.SH FILES',
+    ...Object.entries(files).flatMap(([path, purpose]) => entry(path, purpose)),
     '.SH ENVIRONMENT',
-    ...entry('NO_COLOR', 'If it is set and not empty, there are no colours.'),
-    ...entry('FORCE_COLOR', 'If it is set, there are colours in pipes and files too; 0: none.'),
-    ...entry('TERM', 'If it is "dumb", there are no colours and no line of progress.'),
+    ...entry('NO_COLOR', 'Disables colour when set to a non-empty value.'),
+    ...entry('FORCE_COLOR', 'Enables colour in pipes and files. 0 disables colour.'),
+    ...entry('TERM', '"dumb" disables colour and the progress line.'),
     '.SH SEE ALSO',
-    text('"plan explain" lists the codes of all diagnostics, and explains each.'),
+    escapeRoff('"plan explain" lists the codes of all diagnostics, and explains each.'),
     '.BR docker (1),',
     '.BR etcdutl (1),',
     '.BR shellcheck (1)',
@@ -32,23 +35,52 @@ export function manual({ plan, commands }: ProgramModel): string {
 }
 
 const description: readonly string[] = [
-  'An inventory describes the cluster: its hosts, addresses, directories and what became of them. From it, plan writes one script for each host and phase of the recovery, a runbook and checksums. People review these before an incident. During an incident an operator runs them as root.',
-  'plan itself never logs in to a host and changes nothing on it.',
+  'The Control Plane keeps its state in an embedded etcd, and its API stops when a majority of the server hosts is lost. From an inventory of the cluster, plan generates a bundle: standalone bash scripts for each host, a runbook and checksums. plan itself never logs in to a host.',
+  'A recovery has eight phases: (1) take a snapshot and stop the Control Plane, (2) restore the snapshot on one host, (3) verify the new membership, (4) start that host, (5) remove hosts that cannot be reattached, (6) bring back server hosts, (7) bring back client hosts, (8) restart and verify the cluster.',
 ];
+
+const workflow = {
+  'Before an incident':
+    'Write the inventory with "plan init" and compile it with "plan compile". Review the bundle using REVIEW.md, then copy it, or the archives from "plan pack", to every host and install the backup timers.',
+  'When the cluster changes':
+    'Update the inventory and recompile. "plan diff" shows what needs another review.',
+  'During an incident':
+    'As root, run "bash triage.sh" on each surviving host, then "bash recover.sh" on the host with the highest etcd revision. Restoring on a second host causes split brain.',
+  Afterwards: 'Merge the logs into a timeline with "plan record".',
+};
+
+const files = {
+  'inventory.json': 'The cluster description. "plan schema" lists its keys.',
+  'BUNDLE/RUNBOOK.md, BUNDLE/plan.json':
+    'Operator instructions and the compiled plan. A pre-incident bundle has both in a directory for each possible recovery host.',
+  'BUNDLE/REVIEW.md': 'The review checklist.',
+  'BUNDLE/SHA256SUMS': 'Checksums of all other files.',
+  'DATA_DIRECTORY/plan-recovery/':
+    'On each host: the log, the recovery state and the data saved for rollback.',
+};
 
 function commandSection(command: CommandModel): readonly string[] {
   const { usage, description: words, options, definition } = command;
   const help = getHelp(definition);
   return [
-    `.SS ${text(usage)}`,
-    text(words),
+    `.SS ${escapeRoff(usage)}`,
+    escapeRoff(words),
     ...command.arguments.flatMap((argument) => entry(argument.name, argument.description)),
     ...options.flatMap(optionEntry),
     ...Object.entries(help.examples).flatMap(([line, does]) => {
-      return ['.PP', text(capital(does)), '.PP', '.RS 4', '.nf', text(line), '.fi', '.RE'];
+      return [
+        '.PP',
+        escapeRoff(toSentence(does)),
+        '.PP',
+        '.RS 4',
+        '.nf',
+        escapeRoff(line),
+        '.fi',
+        '.RE',
+      ];
     }),
     '.PP',
-    text(`Exit status: ${exitWords(help)}`),
+    escapeRoff(`Exit status: ${formatExitStatuses(help)}`),
     ...(help.remark === '' ? [] : paragraphs([help.remark])),
   ];
 }
@@ -58,20 +90,20 @@ function optionEntry({ flags, description: words }: OptionModel): readonly strin
 }
 
 function entry(name: string, words: string): readonly string[] {
-  return ['.TP', `.B ${text(name)}`, text(words)];
+  return ['.TP', `.B ${escapeRoff(name)}`, escapeRoff(words)];
 }
 
 function paragraphs(all: readonly string[]): readonly string[] {
-  return all.flatMap((each) => ['.PP', text(each)]);
+  return all.flatMap((each) => ['.PP', escapeRoff(each)]);
 }
 
-function capital(words: string): string {
+function toSentence(words: string): string {
   const sentence = words.charAt(0).toUpperCase() + words.slice(1);
   return /[.?]$/u.test(sentence) ? sentence : `${sentence}.`;
 }
 
-/** Text as roff reads it: no escapes, and no line that is a request. */
-function text(plain: string): string {
+/** Escapes text so that roff does not interpret it. */
+function escapeRoff(plain: string): string {
   const escaped = plain.replaceAll('\\', '\\e').replaceAll('-', '\\-').replaceAll('"', '\\(dq');
   return escaped.replace(/^(?=[.'])/u, '\\&');
 }

@@ -1,49 +1,45 @@
-// What a command prints: results to standard output, diagnostics to standard error or in a form for tools.
+// Prints results and diagnostics in the requested format.
 
 import { type Command, Option } from 'commander';
 import { type Diagnostic, limitDiagnostics } from '../diagnostics/diagnostic.ts';
 import { escapeInvisible } from '../util/characters.ts';
+import { pluralize } from '../util/pluralize.ts';
 import { colourOn } from './terminal.ts';
 
 const formats = ['text', 'json', 'github', 'sarif'] as const;
 
-/** What every command that prints diagnostics has. */
 export interface OutputOptions {
   readonly format?: (typeof formats)[number];
   readonly json?: true;
 }
 
-/** Adds the options of the output. */
 export function outputOptions(command: Command): Command {
   return command
     .addOption(
-      new Option('--format <format>', 'how diagnostics are printed (default: text)').choices([
-        ...formats,
-      ]),
+      new Option('--format <format>', 'output format (default: text)').choices([...formats]),
     )
     .addOption(new Option('--json', 'same as --format json').conflicts('format'));
 }
 
-/** What a command found, as machines read it. */
 export interface Report {
   readonly exit: 0 | 1 | 2;
   readonly diagnostics: readonly Diagnostic[];
-  /** The texts that diagnostics have positions in, by the name of the file. */
+  /** Source text by file name, for excerpts. */
   readonly sources?: ReadonlyMap<string, string>;
   readonly result: unknown;
   /** A unified diff, if one was asked for. */
   readonly diff?: string;
 }
 
-/** How many diagnostics are printed, in every form. */
-const most = 50;
+/** The maximum number of diagnostics printed in any format. */
+const maxDiagnostics = 50;
 
 /** The version of the JSON form. Within one version, fields are only added. */
 const reportFormat = 'report/1';
 
 /**
- * Writes to standard output. A terminal obeys control sequences, and some texts come from files of other
- * people; a pipe gets every byte as it is.
+ * Writes to standard output. Control characters are escaped on a terminal, because the text may
+ * come from untrusted files.
  */
 export function print(text: string): void {
   process.stdout.write(
@@ -52,13 +48,13 @@ export function print(text: string): void {
 }
 
 /**
- * Sets the exit status and prints the diagnostics, with --format json also the result.
- * True if the caller prints the result.
+ * Sets the exit status and prints the diagnostics. Returns true if the caller should print the
+ * result as text.
  */
 export async function printReport(found: Report, options: OutputOptions): Promise<boolean> {
   const { exit, result, diff } = found;
   process.exitCode = exit;
-  const diagnostics = limitDiagnostics(found.diagnostics, most);
+  const diagnostics = limitDiagnostics(found.diagnostics, maxDiagnostics);
   const more = found.diagnostics.length - diagnostics.length;
   const format = options.json ? 'json' : (options.format ?? 'text');
   if (format === 'json') {
@@ -72,31 +68,28 @@ export async function printReport(found: Report, options: OutputOptions): Promis
     return false;
   }
   if (format === 'sarif') {
-    const { sarif } = await import('./sarif.ts');
-    print(`${JSON.stringify(sarif(diagnostics), null, 2)}\n`);
+    const { buildSarifLog } = await import('./sarif.ts');
+    print(`${JSON.stringify(buildSarifLog(diagnostics), null, 2)}\n`);
     return false;
   }
   if (format === 'github') {
-    const { githubLines } = await import('./github.ts');
-    print(githubLines(diagnostics));
+    const { formatGithubAnnotations } = await import('./github.ts');
+    print(formatGithubAnnotations(diagnostics));
   } else {
-    await complain(found, diagnostics);
+    await printDiagnostics(found, diagnostics);
   }
   if (diff !== undefined) print(diff);
   return result !== null;
 }
 
-/** A mistake in the arguments: a line to standard error, exit status 2. */
+/** Reports a usage error and exits with status 2. */
 export function exitWithUsage(command: Command, words: string): never {
   return command.error(`error: ${words}`);
 }
 
-/** A number with its noun, such as `2 hosts`. */
-export function pluralize(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? '' : 's'}`;
-}
+export { pluralize };
 
-async function complain(
+async function printDiagnostics(
   { diagnostics: all, sources }: Report,
   diagnostics: readonly Diagnostic[],
 ): Promise<void> {
@@ -115,6 +108,6 @@ async function complain(
   const more = left === 0 ? '' : `... and ${left} more\n`;
   const { code } = diagnostics.find(({ severity }) => severity === 'error') ?? first;
   process.stderr.write(
-    `${formatDiagnostics(diagnostics, form)}${more}${total}. "plan explain ${code}" says more.\n`,
+    `${formatDiagnostics(diagnostics, form)}${more}${total}. Run "plan explain ${code}" for details.\n`,
   );
 }

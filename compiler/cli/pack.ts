@@ -1,4 +1,4 @@
-// `plan pack`: a bundle becomes archives that are carried to the hosts.
+// `plan pack` creates archives for transfer to the hosts.
 
 import { Command } from 'commander';
 import type { PackOutcome } from '../pack/pack.ts';
@@ -11,21 +11,20 @@ interface PackOptions extends OutputOptions {
   readonly sign?: string;
 }
 
-/** `plan pack` */
 export function packCommand(): Command {
   const command = new Command('pack')
-    .description('Pack a bundle into one .tar.gz for each host, and one for all.')
-    .argument('<directory>', 'directory of a bundle')
+    .description('Pack a bundle into per-host archives and a complete one.')
+    .argument('<directory>', 'bundle directory')
     .option('--out <directory>', 'write the archives to this directory (default: BUNDLE-packed)')
-    .option('--sign <path>', 'sign SHA256SUMS with this private key, by ssh-keygen');
+    .option('--sign <path>', 'sign SHA256SUMS with this SSH private key');
   return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan pack recovery': 'write recovery-packed/CLUSTER-HOST.tar.gz for each host',
-      'plan pack recovery --sign ~/.ssh/id_ed25519': 'with a signature in each archive',
+      'plan pack recovery --sign ~/.ssh/id_ed25519': 'include a signature in each archive',
     },
-    exits: { 0: 'packed', 1: 'the bundle is not as stated in SHA256SUMS', 2: 'could not run' },
+    exits: { 0: 'packed', 1: 'the bundle does not match its SHA256SUMS', 2: 'could not run' },
     remark:
-      'The same bundle gives the same bytes on every machine. An archive is never overwritten with other bytes.',
+      'Archives are reproducible. An existing archive with different contents is never overwritten.',
   });
 }
 
@@ -40,11 +39,11 @@ async function run(directory: string, options: PackOptions): Promise<void> {
     line.clear();
   }
   if ((await printReport(packed, options)) && packed.result !== null)
-    print(packWords(packed.result));
+    print(formatPackResult(packed.result));
 }
 
-/** The archives, and two lines that verify one on a host with tar and coreutils alone. */
-function packWords(result: NonNullable<PackOutcome['result']>): string {
+/** Includes verification commands that need only tar and coreutils. */
+function formatPackResult(result: NonNullable<PackOutcome['result']>): string {
   const { archives, folder, manifest, signed } = result;
   const [first] = archives;
   const name = first?.file.split('/').at(-1) ?? '';
@@ -53,14 +52,14 @@ function packWords(result: NonNullable<PackOutcome['result']>): string {
       const size = `${(bytes / 1_000_000).toFixed(1)} MB`;
       return `${file}: ${host ?? 'all hosts'}, ${pluralize(files, 'file')}, ${size}, ${state}`;
     }),
-    `SHA256SUMS sha256:${manifest} (the same in every archive; compare it with the one on paper)`,
+    `SHA256SUMS sha256:${manifest} (the same in every archive; compare it with the reviewed digest)`,
     ...(signed
-      ? [`signed: "plan verify ... --allowed-signers FILE --identity NAME" checks it`]
+      ? ['signed; check with: plan verify ARCHIVE --allowed-signers FILE --identity NAME']
       : []),
     '',
-    `To unpack an archive on its host, and to verify it:`,
+    'To unpack and verify an archive on its host:',
     `  tar -xzf ${name} && cd ${folder} && echo '${manifest}  SHA256SUMS' | sha256sum --check`,
-    '  sha256sum --check --ignore-missing --quiet SHA256SUMS && echo as stated',
+    '  sha256sum --check --ignore-missing --quiet SHA256SUMS && echo checksums match',
     '',
   ].join('\n');
 }

@@ -8,9 +8,9 @@ import { completionCommand } from './completion.ts';
 import { diffCommand } from './diff.ts';
 import { emitCommand } from './emit.ts';
 import { explainCommand } from './explain.ts';
-import { setHelp, strong } from './help.ts';
+import { bold, setHelp } from './help.ts';
 import { initCommand } from './init.ts';
-import { once, target } from './inventory-options.ts';
+import { parseOutputPath, parseSingleValue } from './inventory-options.ts';
 import { manCommand } from './man.ts';
 import { exitWithUsage } from './output.ts';
 import { packCommand } from './pack.ts';
@@ -21,46 +21,40 @@ import { schemaCommand } from './schema.ts';
 import { validateCommand } from './validate.ts';
 import { verifyCommand } from './verify.ts';
 
-/** In the order in which the help lists them. A command loads what it needs when it runs. */
-const commands: readonly (() => Command)[] = [
-  initCommand,
-  validateCommand,
-  quorumCommand,
-  compileCommand,
-  chooseCommand,
-  emitCommand,
-  packCommand,
-  verifyCommand,
-  explainCommand,
-  reviewCommand,
-  diffCommand,
-  recordCommand,
-  schemaCommand,
-  completionCommand,
-  manCommand,
-];
+/** The commands by task, in help order. Each imports its implementation only when it runs. */
+const commandGroups = {
+  'Create a bundle:': [initCommand, validateCommand, compileCommand, emitCommand],
+  'Review and distribute it:': [reviewCommand, diffCommand, packCommand, verifyCommand],
+  'During and after an incident:': [quorumCommand, chooseCommand, recordCommand],
+  'Reference:': [explainCommand, schemaCommand, completionCommand, manCommand],
+};
 
-/** The command line, ready to parse. It throws a CommanderError instead of ending the process. */
-export function program(): Command {
+/** Creates the program. It throws a CommanderError instead of exiting. */
+export function createProgram(): Command {
   const plan = new Command('plan')
     .description('Compiles the inventory of a pgEdge Control Plane cluster into recovery scripts.')
     .version(getVersion())
     .exitOverride()
     .showHelpAfterError('See: plan --help')
-    .configureHelp({ showGlobalOptions: true, styleTitle: strong });
-  for (const make of commands) {
-    const command = make().copyInheritedSettings(plan);
+    .configureHelp({ showGlobalOptions: true, styleTitle: bold });
+  const commands = Object.entries(commandGroups).flatMap(([heading, factories]) =>
+    factories.map((create) => create().helpGroup(heading)),
+  );
+  for (const command of commands) {
+    command.copyInheritedSettings(plan);
     for (const option of command.options) {
-      if (option.long === '--out') option.argParser(target);
-      else if (option.required && option.parseArg === undefined) option.argParser(once);
+      if (option.long === '--out') option.argParser(parseOutputPath);
+      else if (option.required && option.parseArg === undefined) option.argParser(parseSingleValue);
     }
     plan.addCommand(command.showHelpAfterError(`See: plan ${command.name()} --help`));
   }
+  plan.commandsGroup('Reference:').helpCommand('help [command]', 'Show help for a command.');
   plan.hook('preAction', (_, command) => {
     if (command.args.includes('')) exitWithUsage(command, 'an argument is empty');
   });
   return setHelp(plan, {
     examples: {
+      'plan init --from http://host-1:3000': 'write inventory.json from a running cluster',
       'plan compile inventory.json': 'write the bundle of scripts',
       'plan compile --help': 'show the options of a command',
     },

@@ -1,14 +1,12 @@
-// One line on a terminal that says what is being done, and for how long. Silent everywhere else.
+// A progress line with elapsed time, shown only on a terminal.
 
 import { canRewrite } from './terminal.ts';
 
-/** A line that is written again and again, and taken back at the end. */
 export interface ProgressLine {
   readonly show: (doing: string) => void;
   readonly clear: () => void;
 }
 
-/** The part of a stream that is used. */
 type Terminal = Pick<typeof process.stderr, 'isTTY' | 'write' | 'columns'>;
 
 /** A line on standard error. It does nothing unless that is a terminal. */
@@ -20,7 +18,7 @@ export function progressLine(stream: Terminal = process.stderr): ProgressLine {
   const draw = () => {
     const seconds = Math.floor((performance.now() - began) / 1000);
     const text = `${current} (${seconds} s)`;
-    // A line that wraps cannot be taken back.
+    // A wrapped line cannot be erased.
     stream.write(`\r${text.slice(0, Math.max(1, (stream.columns || 80) - 1))}\u001b[K`);
   };
   const clear = () => {

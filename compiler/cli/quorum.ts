@@ -1,4 +1,4 @@
-// `plan quorum`: the arithmetic alone.
+// `plan quorum` reports whether the declared losses break quorum.
 
 import type { Command } from 'commander';
 import type { QuorumReport } from '../pipeline/validate.ts';
@@ -6,16 +6,19 @@ import { setHelp } from './help.ts';
 import { type InventoryOptions, inventoryCommand } from './inventory-options.ts';
 import { type OutputOptions, outputOptions, pluralize, print, printReport } from './output.ts';
 
-/** `plan quorum` */
 export function quorumCommand(): Command {
-  const command = inventoryCommand('quorum', 'Show the quorum arithmetic of an inventory.');
+  const command = inventoryCommand(
+    'quorum',
+    'Show whether the cluster has quorum, given its lost hosts.',
+  );
   return setHelp(outputOptions(command).action(run), {
     examples: {
-      'plan quorum inventory.json': 'how many server hosts can be lost?',
-      'plan quorum inventory.json --lost host-2,host-3': 'is the quorum lost without them?',
+      'plan quorum inventory.json': 'show how many server failures the cluster tolerates',
+      'plan quorum inventory.json --lost host-2,host-3':
+        'check whether losing these hosts loses quorum',
     },
     exits: {
-      0: 'success, whatever the quorum is',
+      0: 'success, with or without quorum',
       1: 'problems found in the inventory',
       2: 'could not run',
     },
@@ -26,10 +29,18 @@ export function quorumCommand(): Command {
 async function run(file: string, options: OutputOptions & InventoryOptions): Promise<void> {
   const { reportQuorum } = await import('../pipeline/validate.ts');
   const found = await reportQuorum(file, options.lost ?? []);
-  if ((await printReport(found, options)) && found.result !== null) print(words(found.result));
+  if ((await printReport(found, options)) && found.result !== null)
+    print(formatQuorum(found.result));
 }
 
-function words({ words: sum, servers, lost, alive, spare, ...quorum }: QuorumReport): string {
+function formatQuorum({
+  words: sum,
+  servers,
+  lost,
+  alive,
+  spare,
+  ...quorum
+}: QuorumReport): string {
   const lines = [sum, `server hosts: ${servers.join(', ')}`];
   if (lost.length > 0) {
     lines.push(`lost: ${lost.join(', ')}`, `alive: ${alive.join(', ') || 'none'}`);
@@ -40,8 +51,8 @@ function words({ words: sum, servers, lost, alive, spare, ...quorum }: QuorumRep
     const more = lost.length > 0 ? 'more server host' : 'server host';
     lines.push(
       spare === 0
-        ? 'The quorum is lost with the next server host.'
-        : `The quorum survives the loss of ${pluralize(spare, more)}.`,
+        ? 'One more server failure would lose quorum.'
+        : `The cluster tolerates the loss of ${pluralize(spare, more)}.`,
     );
   }
   return `${lines.join('\n')}\n`;

@@ -1,4 +1,4 @@
-// `plan record`: the records of several hosts as one timeline.
+// `plan record` merges host logs into a timeline.
 
 import { Command } from 'commander';
 import { hasErrors } from '../diagnostics/diagnostic.ts';
@@ -6,20 +6,23 @@ import { inputName, readInput } from '../io/read.ts';
 import { setHelp } from './help.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
-/** `plan record` */
 export function recordCommand(): Command {
   const command = new Command('record')
-    .description('Put the records of several hosts together into one timeline (Markdown).')
-    .argument('<files...>', 'log of each host, from plan-recovery/ in its data directory');
+    .description("Merge the hosts' logs into a Markdown timeline.")
+    .argument('<files...>', "plan-recovery/log from each host's data directory");
   return setHelp(outputOptions(command).action(run), {
-    examples: { 'plan record host-1.log host-2.log > timeline.md': 'for the post-mortem' },
-    exits: { 0: 'success', 1: 'a line is no entry of a record', 2: 'could not run' },
+    examples: {
+      'plan record host-1.log host-2.log > timeline.md': 'write a timeline for the post-mortem',
+    },
+    exits: { 0: 'success', 1: 'a log could not be parsed', 2: 'could not run' },
   });
 }
 
 async function run(files: readonly string[], options: OutputOptions): Promise<void> {
-  const [{ readRecord }, { formatTimeline: timelineMarkdown, buildTimeline: timelineOf }] =
-    await Promise.all([import('../record/read.ts'), import('../record/timeline.ts')]);
+  const [{ readRecord }, { formatTimeline, buildTimeline }] = await Promise.all([
+    import('../record/read.ts'),
+    import('../record/timeline.ts'),
+  ]);
   const texts = await Promise.all(
     files.map(async (file) => ({ file: inputName(file), text: await readInput(file) })),
   );
@@ -31,11 +34,11 @@ async function run(files: readonly string[], options: OutputOptions): Promise<vo
   const read = texts.map(({ file, text }) => readRecord(String(text), file));
   const diagnostics = read.flatMap((each) => each.diagnostics);
   const failed = hasErrors(diagnostics);
-  const result = failed ? null : timelineOf(read.flatMap(({ entries }) => entries));
+  const result = failed ? null : buildTimeline(read.flatMap(({ entries }) => entries));
   if (
     (await printReport({ exit: failed ? 1 : 0, diagnostics, result }, options)) &&
     result !== null
   ) {
-    print(timelineMarkdown(result));
+    print(formatTimeline(result));
   }
 }

@@ -1,4 +1,4 @@
-// Diagnostics -> a log in SARIF 2.1.0, the format of code scanning services.
+// Formats diagnostics as SARIF 2.1.0 for code scanning services.
 
 import { isAbsolute } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -7,8 +7,7 @@ import { type Code, codes } from '../diagnostics/codes.ts';
 import type { Diagnostic } from '../diagnostics/diagnostic.ts';
 import { getVersion } from '../util/version.ts';
 
-/** The log of one run. */
-export function sarif(diagnostics: readonly Diagnostic[]): Log {
+export function buildSarifLog(diagnostics: readonly Diagnostic[]): Log {
   const used = [...new Set(diagnostics.map(({ code }) => code))].sort();
   const driver = { name: 'plan', semanticVersion: getVersion(), rules: used.map(rule) };
   const results = diagnostics.map((each) => resultOf(each, used.indexOf(each.code)));
@@ -52,7 +51,7 @@ function resultOf(given: Diagnostic, ruleIndex: number): Result {
   };
 }
 
-/** A relative path stays relative, to be found in the repository of who reads the log. */
+/** Keeps relative paths relative, so that they resolve in the user's repository. */
 function uriOf(file: string): string {
   if (isAbsolute(file)) return pathToFileURL(file).href;
   return file.split('/').map(encodeURIComponent).join('/');

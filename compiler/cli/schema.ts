@@ -1,21 +1,19 @@
-// `plan schema`: the JSON Schema of what people write, or of what plan and triage.sh write.
+// `plan schema` prints the JSON Schema of an inventory, plan or triage report.
 
 import { Command, Option } from 'commander';
 import { setHelp } from './help.ts';
 import { print } from './output.ts';
 
-/** `plan schema` */
 export function schemaCommand(): Command {
   const command = new Command('schema')
-    .description('Print the JSON Schema of an inventory, of a plan.json or of evidence.')
+    .description('Print the JSON Schema of an inventory, plan or report.')
     .option('--plan', 'print the schema of plan.json')
-    .addOption(
-      new Option('--evidence', 'print the schema of what triage.sh --json prints').conflicts(
-        'plan',
-      ),
-    );
+    .addOption(new Option('--evidence', 'print the schema of triage.sh --json').conflicts('plan'));
   return setHelp(command.action(run), {
-    examples: { 'plan schema >inventory.schema.json': 'a schema for editors; name it in $schema' },
+    examples: {
+      'plan schema >inventory.schema.json':
+        'save the schema for your editor; reference it in $schema',
+    },
   });
 }
 

@@ -1,4 +1,4 @@
-// `plan validate`: whether an inventory is valid. Nothing is written.
+// `plan validate` checks an inventory without writing anything.
 
 import type { Command } from 'commander';
 import { setHelp } from './help.ts';
@@ -9,13 +9,13 @@ interface ValidateOptions extends OutputOptions, InventoryOptions {
   readonly strict?: true;
 }
 
-/** `plan validate` */
 export function validateCommand(): Command {
-  const command = inventoryCommand('validate', 'Check an inventory and write nothing.');
+  const command = inventoryCommand('validate', 'Check an inventory without compiling it.');
   return setHelp(outputOptions(command.option(...strictOption)).action(run), {
     examples: {
       'plan validate inventory.json': 'report all problems at once',
-      'plan validate inventory.json --strict --format github': 'in a workflow of GitHub Actions',
+      'plan validate inventory.json --strict --format github':
+        'annotate problems in GitHub Actions',
     },
   });
 }

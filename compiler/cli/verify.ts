@@ -1,4 +1,4 @@
-// `plan verify`: whether a bundle or an archive is what was compiled.
+// `plan verify` checks the integrity of a bundle or archive.
 
 import { Command } from 'commander';
 import type { Verified } from '../pack/verify.ts';
@@ -18,49 +18,51 @@ interface VerifyOptions extends OutputOptions {
   readonly identity?: string;
 }
 
-/** `plan verify` */
 export function verifyCommand(): Command {
   const command = new Command('verify')
-    .description('Verify a bundle, or an archive of plan pack, without unpacking it.')
-    .argument('<bundle>', 'directory of a bundle, or a .tar.gz of plan pack')
-    .option('--digest <sha256>', 'SHA256SUMS must have this SHA-256, such as the one on paper')
-    .option('--allowed-signers <file>', 'it must be signed by a key in this file (see ssh-keygen)')
-    .option('--identity <name>', 'the signer in that file');
+    .description('Verify the checksums and signature of a bundle or archive.')
+    .argument('<bundle>', 'bundle directory, or an archive from plan pack')
+    .option('--digest <sha256>', 'expected SHA-256 of SHA256SUMS, as recorded at review')
+    .option(
+      '--allowed-signers <file>',
+      'require a signature by a key in this file (see ssh-keygen)',
+    )
+    .option('--identity <name>', 'expected signer in the allowed signers file');
   return setHelp(outputOptions(command).action(run), {
     examples: {
-      'plan verify recovery-packed/acme-host-1.tar.gz': 'is every file as stated?',
-      'plan verify recovery --digest 3f1d...': 'and is it the bundle that was reviewed?',
+      'plan verify recovery-packed/acme-host-1.tar.gz': 'verify every checksum without unpacking',
+      'plan verify recovery --digest 3f1d...': 'also check that this is the reviewed bundle',
       'plan verify acme-all.tar.gz --allowed-signers signers --identity ops@example.com':
-        'and who signed it?',
+        'also check the signature',
     },
-    exits: { 0: 'as stated', 1: 'something differs', 2: 'could not run' },
+    exits: { 0: 'verification passed', 1: 'verification failed', 2: 'could not run' },
   });
 }
 
 async function run(target: string, options: VerifyOptions, command: Command): Promise<void> {
   const { allowedSigners: allowed, identity } = options;
-  // As plan prints it, and as other tools do.
+  // Accept the digest with or without the prefix that plan prints.
   const digest = options.digest?.toLowerCase().replace(/^sha256:/u, '') ?? null;
   if (digest !== null && !/^[0-9a-f]{64}$/u.test(digest)) {
-    exitWithUsage(command, '--digest is not a SHA-256 of 64 hexadecimal digits');
+    exitWithUsage(command, '--digest must be 64 hexadecimal digits');
   }
   if ((allowed === undefined) !== (identity === undefined)) {
-    exitWithUsage(command, '--allowed-signers and --identity are given together');
+    exitWithUsage(command, '--allowed-signers and --identity must be used together');
   }
   const signer = allowed === undefined || identity === undefined ? null : { allowed, identity };
   const { verifyBundle } = await import('../pack/verify.ts');
   const verified = await verifyBundle(target, { digest, signer });
   if ((await printReport(verified, options)) && verified.result !== null) {
-    print(verifyWords(target, verified.result));
+    print(formatVerification(target, verified.result));
   }
 }
 
-function verifyWords(target: string, result: NonNullable<Verified['result']>): string {
+function formatVerification(target: string, result: NonNullable<Verified['result']>): string {
   const { files, hosts, absent, manifest, digest, signature } = result;
-  const without = absent.length === 0 ? '' : `; without those of ${absent.join(', ')}`;
-  const compare = digest === 'as given' ? 'as given' : 'compare it with the one on paper';
+  const without = absent.length === 0 ? '' : `; not included: ${absent.join(', ')}`;
+  const compare = digest === 'as given' ? 'as given' : 'compare it with the reviewed digest';
   return [
-    `${target}: ${pluralize(files, 'file')}, as stated; scripts of ${hosts.join(', ')}${without}`,
+    `${target}: ${pluralize(files, 'file')}, checksums match; scripts for ${hosts.join(', ')}${without}`,
     `SHA256SUMS sha256:${manifest} (${compare})`,
     ...(signature === 'none' ? [] : [`signature: ${signature}`]),
     '',

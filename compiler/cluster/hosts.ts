@@ -1,9 +1,9 @@
-// The ground: what a host is, the states it may be in, and the order of hosts.
+// The host model: modes, states and ordering.
 
 import * as z from 'zod';
 import { compareText } from '../util/characters.ts';
 
-/** The value a zod schema gives, deeply readonly. The types of plan and inventory are all such values. */
+/** The deeply readonly output type of a zod schema. */
 export type ValueOf<Schema extends z.ZodType> = Frozen<z.output<Schema>>;
 type Frozen<T> = { readonly [Key in keyof T]: Frozen<T[Key]> };
 
@@ -16,20 +16,17 @@ export const line = z.string().regex(/^[^\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]*$/u);
 export const word = line.regex(/^[A-Za-z0-9_.:@-]+$/u);
 /** A host id, a cluster name, a plan name. */
 export const id = line.regex(/^[a-z0-9][a-z0-9-]*$/u);
-/** An absolute path on a host. */
 export const absolutePath = line.regex(/^\//u);
-/** A TCP port. */
 const port = z.int().min(1).max(65535).meta({ description: 'A TCP port.', 'x-unit': 'TCP port' });
 
 /** A host's `etcd_mode`: only server hosts are members and count for quorum. */
 export const hostMode = z.enum(['server', 'client']);
 export type HostMode = ValueOf<typeof hostMode>;
 
-/** What is known about a host at the incident. `lost` means: lost, and not yet known how. */
+/** A host's state during an incident. `lost` means down, with the outcome still unknown. */
 export const hostState = z.enum(['alive', 'returning', 'replaced', 'gone', 'lost']);
 export type HostState = ValueOf<typeof hostState>;
 
-/** The TCP ports of the Control Plane on a host. */
 const hostPorts = z.strictObject({ api: port, etcdClient: port, etcdPeer: port });
 
 /** One host of the cluster, defaults filled. */
@@ -42,9 +39,9 @@ export const resolvedHost = z.strictObject({
   ports: hostPorts,
   /** The Swarm service (`<stack>_<id>` by default) or the systemd unit. */
   service: word,
-  /** 32 lower-case hex digits of /etc/machine-id, or null: the guard then goes by addresses. */
+  /** Contents of /etc/machine-id. If null, scripts identify the host by address. */
   machineId: word.nullable(),
-  /** Null on every host: nothing declared, before the incident. Else null was read as `alive`. */
+  /** Null only in a pre-incident inventory, where no host has a state. */
   state: hostState.nullable(),
   notes: z.string().nullable(),
 });
@@ -76,7 +73,6 @@ function compareChunks(a: string, b: string): number {
   return left.length - right.length || compareText(left, right);
 }
 
-/** `, without the scripts of host-1, host-3`; or nothing if all are there. */
 export function describeAbsentHosts(absent: readonly string[]): string {
-  return absent.length === 0 ? '' : `, without the scripts of ${absent.join(', ')}`;
+  return absent.length === 0 ? '' : `, excluding scripts for ${absent.join(', ')}`;
 }

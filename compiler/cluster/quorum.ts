@@ -1,18 +1,17 @@
-// Turns the hosts of an inventory into the quorum arithmetic, its verdict, and the recovery host.
+// Decides whether quorum is lost and selects the recovery host.
 
 import * as z from 'zod';
+import { pluralize } from '../util/pluralize.ts';
 import { compareHosts, type Host, id, line, type ValueOf } from './hosts.ts';
 
-/** What the arithmetic needs to know about a host. */
 export type Voter = Pick<Host, 'id' | 'mode' | 'state'>;
 
-/** What the choice of a recovery host needs to know. */
 interface Choosable {
   readonly hosts: readonly Voter[];
   readonly recovery: { readonly host: string | null; readonly because?: string };
 }
 
-/** The arithmetic over server hosts; ids in natural order. */
+/** The quorum assessment. Ids are in natural order. */
 export const quorumObject = z.strictObject({
   servers: z.array(id),
   /** Server hosts in any state but alive. */
@@ -22,60 +21,59 @@ export const quorumObject = z.strictObject({
   threshold: z.int(),
   /** Lost when alive < threshold; unknown before an incident, when no state is declared. */
   verdict: z.enum(['lost', 'kept', 'unknown']),
-  /** Such as `N=5, quorum 3; lost 3, alive 2 < 3: lost`. */
+  /** Such as `Quorum lost: 2 of 5 servers are up, 3 are required`. */
   words: line,
 });
 export type Quorum = ValueOf<typeof quorumObject>;
 
 /**
- * How the recovery host was chosen. named: in the inventory. only: no other server host is alive. order:
- * the first of several, without knowing what they hold. replaced: none is alive. each: one of the bundles
- * for every server host.
+ * How the recovery host was chosen: `named` in the inventory, the `only` survivor, the first
+ * survivor by id `order`, a `replaced` machine, or `each` server in a pre-incident bundle.
  */
 export const recoveryChosen = z.enum(['named', 'only', 'order', 'replaced', 'each']);
 
-/** A recovery host, and why it is that one. */
 export interface RecoveryChoice {
   readonly host: string;
   readonly chosen: z.output<typeof recoveryChosen>;
   readonly because: string;
 }
 
-/** Why a host is the recovery host, if the inventory names it and gives no other reason. */
+/**
+ * The default reason for a named host. Released plans contain this exact text, so it must not
+ * change.
+ */
 export const namedBecause = 'named in the inventory';
 
-/** Votes needed of so many members: floor(N/2)+1 (guide 5.1). */
+/** Returns the size of a majority. */
 export function quorumSize(members: number): number {
   return Math.floor(members / 2) + 1;
 }
 
-/** Whether the inventory says what became of its hosts; if not, it is from before an incident. */
+/** False for a pre-incident inventory. */
 export function hasHostStates(inventory: { readonly hosts: readonly Voter[] }): boolean {
   return inventory.hosts.some(({ state }) => state !== null);
 }
 
-/** The arithmetic for an inventory. Client hosts do not count. */
+/** Client hosts do not count towards quorum. */
 export function assessQuorum(inventory: { readonly hosts: readonly Voter[] }): Quorum {
   const servers = sorted(inventory.hosts).filter(({ mode }) => mode === 'server');
   const alive = servers.filter(isAlive);
   const lost = servers.filter((host) => !isAlive(host));
   const votes = quorumSize(servers.length);
-  const sum = `N=${servers.length}, quorum ${votes}`;
+  const required = `${votes} ${votes === 1 ? 'is' : 'are'} required`;
+  const total = pluralize(servers.length, 'server');
   const counted = { servers: ids(servers), lost: ids(lost), alive: ids(alive), threshold: votes };
   if (!hasHostStates(inventory)) {
-    const words = `${sum}; no losses declared, lost with ${servers.length - votes + 1} or more`;
+    const words = `No losses declared: ${total}, ${required} for quorum`;
     return { ...counted, verdict: 'unknown', words };
   }
   const verdict = alive.length < votes ? 'lost' : 'kept';
-  const relation = verdict === 'lost' ? '<' : '>=';
-  const words = `${sum}; lost ${lost.length}, alive ${alive.length} ${relation} ${votes}: ${verdict}`;
+  const up = `${alive.length} of ${total} ${alive.length === 1 ? 'is' : 'are'} up`;
+  const words = `Quorum ${verdict === 'lost' ? 'lost' : 'intact'}: ${up}, ${required}`;
   return { ...counted, verdict, words };
 }
 
-/**
- * The recovery host (guide 2.1): the one named, else the first server host that is alive, else the
- * first that was replaced by a new machine; ids in natural order. Null where there is none.
- */
+/** Prefers the named host, then the first surviving server, then the first replaced one. */
 export function chooseRecoveryHost(inventory: Choosable): RecoveryChoice | null {
   const { host: named, because = namedBecause } = inventory.recovery;
   if (named !== null) return { host: named, chosen: 'named', because };
@@ -89,26 +87,20 @@ export function chooseRecoveryHost(inventory: Choosable): RecoveryChoice | null 
     return {
       host,
       chosen: 'replaced',
-      because:
-        'no server host is alive; the first that a new machine replaces, in the order of ids',
+      because: 'no server host survived, so the first replacement machine by id is used',
     };
   }
   return alive.length === 1
-    ? { host, chosen: 'only', because: 'the only server host that is alive' }
+    ? { host, chosen: 'only', because: 'the only surviving server host' }
     : {
         host,
         chosen: 'order',
-        because: `the first server host that is alive, in the order of ids, ${unknown}`,
+        because:
+          'the first surviving server host by id; run triage.sh on each host to find the highest etcd revision',
       };
 }
 
-/** What must be said of a host that was chosen by order. */
-const unknown = 'and not by what it holds; run triage.sh on each host to compare what they hold';
-
-/**
- * The recovery hosts to make a bundle for: the chosen one where losses are declared; before an
- * incident every server host, or the one named.
- */
+/** Returns the chosen host, or every server for a pre-incident inventory that names none. */
 export function listRecoveryCandidates(inventory: Choosable): readonly RecoveryChoice[] {
   if (hasHostStates(inventory) || inventory.recovery.host !== null) {
     const choice = chooseRecoveryHost(inventory);
@@ -117,7 +109,7 @@ export function listRecoveryCandidates(inventory: Choosable): readonly RecoveryC
   return assessQuorum(inventory).servers.map((host) => ({
     host,
     chosen: 'each',
-    because: 'one of the server hosts; which one is decided at the incident',
+    because: 'one of the candidates; triage.sh picks one during the incident',
   }));
 }
 

@@ -1,4 +1,4 @@
-// A problem -> a Diagnostic, as data.
+// The Diagnostic type, and helpers to create, sort and filter diagnostics.
 
 import { compareText } from '../util/characters.ts';
 import { editDistance } from '../util/edit-distance.ts';
@@ -36,7 +36,6 @@ export interface Diagnostic {
 /** Where a finding is: a file as a whole, or a position in it. */
 type At = string | readonly [file: string, position: Position | Span | null];
 
-/** A finding with the severity of its code. */
 export function createDiagnostic(
   code: Code,
   at: At,
@@ -58,7 +57,7 @@ export function createDiagnostic(
   };
 }
 
-/** Makes findings about files. Their reason and remedy depend on the code alone. */
+/** Creates a factory for diagnostics whose reason and remedy depend only on the code. */
 export function createDiagnosticFactory<Known extends Code>(
   advice: Readonly<Record<Known, readonly [why: string, remedy: string]>>,
 ): (code: Known, file: string, what: string) => Diagnostic {
@@ -68,7 +67,6 @@ export function createDiagnosticFactory<Known extends Code>(
   };
 }
 
-/** Whether any of them is an error. */
 export function hasErrors(diagnostics: readonly Diagnostic[]): boolean {
   return diagnostics.some(({ severity }) => severity === 'error');
 }
@@ -80,7 +78,7 @@ export function promoteWarnings(diagnostics: readonly Diagnostic[]): readonly Di
   );
 }
 
-/** At most so many findings, in their order: of more, errors before warnings before notes. */
+/** Truncates the list, keeping the most severe diagnostics in their original order. */
 export function limitDiagnostics(
   diagnostics: readonly Diagnostic[],
   most: number,

@@ -1,10 +1,10 @@
-// A line of a text with a caret under a part of it, as it is shown below a diagnostic.
+// Renders the source excerpt under a diagnostic.
 
 import stringWidth from 'string-width';
 import { escapeInvisible } from '../util/characters.ts';
 
 /** How much of a line is shown, in UTF-16 units. A longer line is cut around the marked part. */
-const room = 96;
+const maxWidth = 96;
 const before = 36;
 
 /** The marked part: columns count from 1 in UTF-16 units; `end` is the column after it. */
@@ -14,45 +14,44 @@ interface Marked {
   readonly end: number;
 }
 
-/** Two lines: the line of the text, and carets under the marked part of it. Null if there is none. */
+/** Returns the source line and its caret line, or null if the position is out of range. */
 export function formatExcerpt(
   text: string,
   { line, column, end }: Marked,
 ): readonly [string, string] | null {
-  const content = lineOf(text, line);
+  const content = getLine(text, line);
   if (content === null || column > content.length + 1) return null;
-  const from = window(content, column - 1);
-  const to = align(content, Math.min(content.length, from + room));
+  const from = findWindowStart(content, column - 1);
+  const to = align(content, Math.min(content.length, from + maxWidth));
   const [start, stop] = [column - 1, Math.min(to, Math.max(end - 1, column))];
   const shown = content.slice(from, to).trimEnd();
   const lead = from > 0 ? '…' : '';
-  const indent = stringWidth(lead + form(content.slice(from, start)));
-  const width = stringWidth(form(content.slice(start, stop)));
+  const indent = stringWidth(lead + toPrintable(content.slice(from, start)));
+  const width = stringWidth(toPrintable(content.slice(start, stop)));
   return [
-    `${lead}${form(shown)}${to < content.length ? '…' : ''}`,
+    `${lead}${toPrintable(shown)}${to < content.length ? '…' : ''}`,
     `${' '.repeat(indent)}${'^'.repeat(Math.max(1, width))}`,
   ];
 }
 
-/** Where the shown part of a line begins. */
-function window(content: string, start: number): number {
-  if (content.length <= room) return 0;
-  return align(content, Math.max(0, Math.min(start - before, content.length - room)));
+function findWindowStart(content: string, start: number): number {
+  if (content.length <= maxWidth) return 0;
+  return align(content, Math.max(0, Math.min(start - before, content.length - maxWidth)));
 }
 
-/** An offset that does not cut a character in two. */
+/** Avoids splitting a surrogate pair. */
 function align(content: string, offset: number): number {
   const unit = content.charCodeAt(offset);
   return offset > 0 && unit >= 0xdc00 && unit < 0xe000 ? offset - 1 : offset;
 }
 
 /** A tab has the width of two spaces; characters without a glyph are written as escapes. */
-function form(text: string): string {
+function toPrintable(text: string): string {
   return escapeInvisible(text.replaceAll('\t', '  '));
 }
 
-/** A line without its end, without a search of the rest of the text. */
-function lineOf(text: string, line: number): string | null {
+/** Extracts one line without scanning the rest of the text. */
+function getLine(text: string, line: number): string | null {
   const ends = /\r\n|\r|\n/gu;
   for (let number = 1; number < line; number += 1) if (ends.exec(text) === null) return null;
   const start = ends.lastIndex;

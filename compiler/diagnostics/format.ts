@@ -1,13 +1,12 @@
-// Diagnostics -> lines for people. Loaded only if there are any: to know how wide characters are takes long.
+// Formats diagnostics for a terminal. Imported lazily, because string-width is slow to load.
 
 import { escapeInvisible } from '../util/characters.ts';
 import type { Diagnostic } from './diagnostic.ts';
 import { formatExcerpt } from './excerpt.ts';
 
-/** How diagnostics are written for people. */
 export interface FormatOptions {
   readonly colour: boolean;
-  /** Texts of files that diagnostics are about, by the name of the file: their lines are shown. */
+  /** Source text by file name, for excerpts. */
   readonly sources?: ReadonlyMap<string, string>;
 }
 
@@ -38,7 +37,7 @@ function format(given: Diagnostic, form: FormatOptions): string {
           `${gutter('')} ${shown[1].replace(/\^+/u, (carets) => paint(severity, carets))}`,
         ]),
     `  why: ${escapeInvisible(given.why)}`,
-    `  do:  ${escapeInvisible(given.remedy)}`,
+    `  fix: ${escapeInvisible(given.remedy)}`,
     '',
     '',
   ].join('\n');
@@ -51,7 +50,7 @@ function sourceOf(
   const { file, line, column, endLine, endColumn } = given;
   const text = sources?.get(file);
   if (text === undefined || line === null || column === null) return null;
-  // Of a value of several lines, the first line is shown.
+  // Only the first line of a multi-line value is shown.
   const end = endLine === line ? (endColumn ?? column) : Number.POSITIVE_INFINITY;
   return formatExcerpt(text, { line, column, end });
 }

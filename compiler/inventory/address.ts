@@ -1,4 +1,4 @@
-// The text of an address -> its one spelling, and why it is not the address of one machine.
+// Normalizes and classifies host addresses.
 
 import { isIPv4, isIPv6 } from 'node:net';
 import ip from 'ipaddr.js';
@@ -12,8 +12,8 @@ const localName =
   /(^|\.)(localhost[46]?|localhost[46]?\.localdomain[46]?|ip6-(localhost|loopback))$/u;
 
 /**
- * The spelling by which addresses are compared and used: four decimal parts, IPv6 as in RFC 5952, an
- * IPv4-mapped address as IPv4, names in lower case. Null if it is neither an address nor a name.
+ * Normalizes to dotted decimal (including IPv4-mapped addresses), RFC 5952 IPv6 or a lower-case
+ * name. Returns null for invalid input.
  */
 export function canonicalAddress(text: string): string | null {
   if (isIPv4(text)) return text;
@@ -27,12 +27,12 @@ function canonicalIPv6(text: string): string {
   return address.isIPv4MappedAddress() ? address.toIPv4Address().toString() : address.toString();
 }
 
-/** What a text that is no address is read as by programs that know octal and hexadecimal parts. */
+/** Interprets octal, hexadecimal and short forms as inet_aton(3) does. */
 export function parseLegacyAddress(text: string): string | null {
   return ip.IPv4.isValid(text) ? ip.IPv4.parse(text).toString() : null;
 }
 
-/** Why an address in its one spelling is not that of one machine, as others see it; or null. */
+/** Flags a normalized address that other hosts cannot use to reach a single machine. */
 export function findAddressProblem(
   address: string,
 ): { readonly code: Extract<Code, 'INV028' | 'INV050'>; readonly kind: string } | null {
@@ -55,7 +55,7 @@ function rangeOf(address: string): string {
   const read = ip.parse(address);
   const range = read.range();
   const [first = 0, ...others] = read.toByteArray();
-  // Addresses for documentation are reserved, too, and people try this program with them.
+  // Documentation ranges are reserved too, but are allowed because examples use them.
   if (range === 'reserved' && read.kind() === 'ipv4' && first >= 240) return 'future';
   const isCompatible =
     read.kind() === 'ipv6' && [first, ...others.slice(0, 11)].every((byte) => byte === 0);

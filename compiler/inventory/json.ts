@@ -1,4 +1,4 @@
-// Text -> the JSON value in it and the position of each of its parts. Comments and trailing commas are read over.
+// Parses JSON with comments and trailing commas, keeping the position of every value.
 
 import {
   createScanner,
@@ -23,40 +23,38 @@ import {
 /** Keys and indices from the root of the text to a value. */
 export type Path = readonly (string | number)[];
 
-/** The part of the text that is a value; if it is left out, the first character of its closest ancestor. */
+/** Returns the span of a value, or the start of its closest ancestor if it is missing. */
 export type Locate = (path: Path) => Span;
 
-/** If broken, the text is not JSON and the value means nothing. */
-export interface Reading {
+/** `value` is meaningless when `broken` is true. */
+export interface JsonDocument {
   readonly broken: boolean;
   readonly value: unknown;
   readonly diagnostics: readonly Diagnostic[];
   readonly locate: Locate;
-  /** The part of the text that is the key of a member. */
+  /** Returns the span of a property's key. */
   readonly locateKey: Locate;
 }
 
-/** A part of the text, by its offset. */
-interface Part {
+interface Range {
   readonly offset: number;
   readonly length: number;
 }
 
-/** A value, its key if it is a member, and the places inside it. */
-interface Place {
-  readonly value: Part;
-  readonly key: Part;
-  readonly inside: ReadonlyMap<string | number, Place>;
+/** The source ranges of a value, its key and its children. */
+interface SourceNode {
+  readonly value: Range;
+  readonly key: Range;
+  readonly inside: ReadonlyMap<string | number, SourceNode>;
 }
 
-const deepest = 32;
-/** Of brackets, keys, values and commas. A thousand hosts have fewer than 100,000. */
-const mostTokens = 400_000;
-/** For people who have no inventory yet. */
-export const howToBegin =
+const maxDepth = 32;
+/** An inventory of a thousand hosts has fewer than 100,000 tokens. */
+const maxTokens = 400_000;
+export const initHint =
   '"plan init" writes an inventory; "plan init --example" writes one to edit.';
-/** Nobody reads more, and rubbish has millions. */
-export const mostProblems = 10_000;
+/** Garbage input can produce millions of errors. */
+export const maxProblems = 10_000;
 
 // jsonc-parser numbers these in a const enum, which does not exist at run time.
 const openBrace = 1;
@@ -66,30 +64,28 @@ const closeBracket = 4;
 const end = 17;
 
 /**
- * Reads one JSON value. If it has duplicate keys, the last counts, and the rest can still be checked. With
- * any other problem it cannot.
- *
- * @param file name for the diagnostics; nothing is read from it
+ * Parses one JSON value. Duplicate keys are reported but do not stop validation. `file` is used
+ * only in diagnostics.
  */
-export function readJson(text: string, file: string): Reading {
+export function readJson(text: string, file: string): JsonDocument {
   const position = positions(text);
-  const span = ({ offset, length }: Part): Span => ({
+  const span = ({ offset, length }: Range): Span => ({
     ...position(offset),
     end: position(offset + length),
   });
-  const { tokens, abyss } = scan(text);
-  if (abyss !== null) {
-    const at = [file, span(abyss)] as const;
+  const { tokens, overflow } = scan(text);
+  if (overflow !== null) {
+    const at = [file, span(overflow)] as const;
     const remedy = 'Check that this file is the inventory.';
     const problem =
-      tokens > mostTokens
+      tokens > maxTokens
         ? createDiagnostic('BUN019', at, {
-            what: `more than ${mostTokens} values, keys, brackets and commas up to here`,
+            what: `more than ${maxTokens} values, keys, brackets and commas up to here`,
             why: 'An inventory of a thousand hosts has fewer than 100000.',
             remedy,
           })
         : createDiagnostic('INV014', at, {
-            what: `more than ${deepest} brackets are open here`,
+            what: `more than ${maxDepth} brackets are open here`,
             why: 'An inventory has only a few levels.',
             remedy,
           });
@@ -101,14 +97,14 @@ export function readJson(text: string, file: string): Reading {
       createDiagnostic('INV001', file, {
         what,
         why: 'There is nothing to check.',
-        remedy: howToBegin,
+        remedy: initHint,
       }),
     ]);
   }
 
   const errors: ParseError[] = [];
   const tree = parseTree(text, errors, { allowTrailingComma: true });
-  const syntax = firstOfEachLine(errors.slice(0, mostProblems), position).map((error) => {
+  const syntax = firstOfEachLine(errors.slice(0, maxProblems), position).map((error) => {
     const { words, remedy, part } = syntaxProblem(error, text);
     return createDiagnostic('INV001', [file, span(part)], {
       what: `not JSON: ${words}`,
@@ -120,7 +116,7 @@ export function readJson(text: string, file: string): Reading {
 
   const repeated: Diagnostic[] = [];
   const { value, place } = walk(tree, tree, (key, again, first) => {
-    if (repeated.length >= mostProblems) return;
+    if (repeated.length >= maxProblems) return;
     const at = position(first.offset);
     repeated.push(
       createDiagnostic('INV003', [file, span(again)], {
@@ -139,25 +135,25 @@ export function readJson(text: string, file: string): Reading {
   };
 }
 
-function unreadable(diagnostics: readonly Diagnostic[]): Reading {
+function unreadable(diagnostics: readonly Diagnostic[]): JsonDocument {
   const nowhere: Locate = () => ({ line: 1, column: 1, end: { line: 1, column: 1 } });
   return { broken: true, value: null, diagnostics, locate: nowhere, locateKey: nowhere };
 }
 
-/** Counts what is not a comment, up to where the text is too deep for a recursive parser, or too long. */
-function scan(text: string): { readonly tokens: number; readonly abyss: Part | null } {
+/** Counts tokens, stopping where the text becomes too long or too deep for a recursive parser. */
+function scan(text: string): { readonly tokens: number; readonly overflow: Range | null } {
   const scanner = createScanner(text, true);
   let [depth, tokens] = [0, 0];
   for (let token: number = scanner.scan(); token !== end; token = scanner.scan()) {
     if (token === openBrace || token === openBracket) depth += 1;
     if (token === closeBrace || token === closeBracket) depth -= 1;
     tokens += 1;
-    if (depth > deepest || tokens > mostTokens) {
+    if (depth > maxDepth || tokens > maxTokens) {
       const part = { offset: scanner.getTokenOffset(), length: scanner.getTokenLength() };
-      return { tokens, abyss: part };
+      return { tokens, overflow: part };
     }
   }
-  return { tokens, abyss: null };
+  return { tokens, overflow: null };
 }
 
 /** Later errors of a line usually follow from its first. */
@@ -174,11 +170,11 @@ function firstOfEachLine(
   });
 }
 
-/** An error of the parser in words. A character that surprises is named, and is its position. */
+/** Describes a parse error, pointing at an invisible or lookalike character if there is one. */
 function syntaxProblem(
   { error, offset, length }: ParseError,
   text: string,
-): { readonly words: string; readonly remedy: string; readonly part: Part } {
+): { readonly words: string; readonly remedy: string; readonly part: Range } {
   const token = text.slice(offset, offset + Math.min(length, 200));
   const code = printParseErrorCode(error);
   if (code === 'InvalidCharacter') {
@@ -193,8 +189,8 @@ function syntaxProblem(
   const strange = token.startsWith('"') ? null : findUnusualCharacter(token);
   if (strange === null) {
     return {
-      words: syntaxWords[code] ?? 'syntax error',
-      remedy: 'Correct the text here or shortly before. "jq . FILE" shows the same position.',
+      words: syntaxMessages[code] ?? 'syntax error',
+      remedy: 'Fix the syntax at or just before this position.',
       part: { offset, length: Math.max(1, length) },
     };
   }
@@ -203,19 +199,19 @@ function syntaxProblem(
   const words = describeCharacter(strange);
   return {
     words: `${words} outside of a string`,
-    remedy: plain === null ? 'Remove it.' : `Write ${plainWords[plain] ?? plain} instead.`,
+    remedy: plain === null ? 'Remove it.' : `Write ${asciiNames[plain] ?? plain} instead.`,
     part,
   };
 }
 
-const plainWords: Readonly<Record<string, string>> = {
+const asciiNames: Readonly<Record<string, string>> = {
   '"': 'a straight double quote (")',
   "'": 'a straight double quote (")',
   ' ': 'an ordinary space',
   '-': 'an ordinary hyphen (-)',
 };
 
-const syntaxWords: Readonly<Record<string, string>> = {
+const syntaxMessages: Readonly<Record<string, string>> = {
   InvalidSymbol: 'unknown word or character',
   InvalidNumberFormat: 'malformed number',
   PropertyNameExpected: 'a key in double quotes is expected',
@@ -225,20 +221,20 @@ const syntaxWords: Readonly<Record<string, string>> = {
   CloseBraceExpected: 'a closing brace is missing',
   CloseBracketExpected: 'a closing bracket is missing',
   EndOfFileExpected: 'there is text after the end of the value',
-  UnexpectedEndOfComment: 'a comment without end',
-  UnexpectedEndOfString: 'a string without closing quote',
+  UnexpectedEndOfComment: 'unterminated comment',
+  UnexpectedEndOfString: 'unterminated string',
   UnexpectedEndOfNumber: 'a number without digits',
   InvalidUnicode: 'a malformed \\u escape in a string',
   InvalidEscapeCharacter: 'an unknown escape in a string',
 };
 
-/** Value and places in one pass, so that a place is found without a search of the tree. */
+/** Builds the value and its position index in one pass. */
 function walk(
   node: Node,
-  key: Part,
-  onRepeated: (key: string, again: Part, first: Part) => void,
-): { readonly value: unknown; readonly place: Place } {
-  const inside = new Map<string | number, Place>();
+  key: Range,
+  onRepeated: (key: string, again: Range, first: Range) => void,
+): { readonly value: unknown; readonly place: SourceNode } {
+  const inside = new Map<string | number, SourceNode>();
   const place = { value: partOf(node), key: partOf(key), inside };
   if (node.type === 'array') {
     const values = (node.children ?? []).map((child, i) => {
@@ -270,11 +266,11 @@ function walk(
 }
 
 // A node also refers to its parent: keeping it would keep the tree.
-function partOf({ offset, length }: Part): Part {
+function partOf({ offset, length }: Range): Range {
   return { offset, length };
 }
 
-function find(root: Place, path: Path, part: 'value' | 'key'): Part {
+function find(root: SourceNode, path: Path, part: 'value' | 'key'): Range {
   let place = root;
   for (const step of path) {
     const next = place.inside.get(step);
@@ -284,7 +280,7 @@ function find(root: Place, path: Path, part: 'value' | 'key'): Part {
   return place[part];
 }
 
-/** Offset -> line and column, by binary search in the line starts. */
+/** Maps offsets to lines and columns by binary search. */
 function positions(text: string): (offset: number) => Position {
   const starts = [0];
   for (const { index } of text.matchAll(/\r\n|\r|\n/gu)) {

@@ -1,4 +1,4 @@
-// The text of an inventory -> an Inventory, or all of its problems with their positions.
+// Parses and validates an inventory, reporting all problems with their positions.
 
 import type * as z from 'zod';
 import { compareHosts, type Host } from '../cluster/hosts.ts';
@@ -16,11 +16,11 @@ import { asRecord, isObject } from '../util/objects.ts';
 import { canonicalAddress } from './address.ts';
 import { type DetectedFileType, detectJsonType, detectTextType } from './file-type.ts';
 import {
-  howToBegin,
+  initHint,
+  type JsonDocument,
   type Locate,
-  mostProblems,
+  maxProblems,
   type Path,
-  type Reading,
   readJson,
 } from './json.ts';
 import { getPlaceholderHint } from './placeholder.ts';
@@ -70,29 +70,33 @@ export function parseInventory(
 ): ParseResult {
   const secret = checkForPrivateKey(text, file);
   if (secret !== null) return { ok: false, diagnostics: [secret] };
-  const reading = readJson(text, file);
-  const other = reading.broken ? detectTextType(text, file) : detectJsonType(reading.value, file);
+  const document = readJson(text, file);
+  const other = document.broken ? detectTextType(text, file) : detectJsonType(document.value, file);
   if (other !== null) return { ok: false, diagnostics: [wrongFile(other, file)] };
-  if (reading.broken) return { ok: false, diagnostics: sortDiagnostics(reading.diagnostics) };
-  applySystemdDefaults(reading.value);
-  let checked = inventoryObject.safeParse(reading.value);
-  if (!checked.success && unquoteNumbers(reading.value, checked.error.issues)) {
-    checked = inventoryObject.safeParse(reading.value);
+  if (document.broken) return { ok: false, diagnostics: sortDiagnostics(document.diagnostics) };
+  applySystemdDefaults(document.value);
+  let checked = inventoryObject.safeParse(document.value);
+  if (!checked.success && unquoteNumbers(document.value, checked.error.issues)) {
+    checked = inventoryObject.safeParse(document.value);
   }
   const issues: readonly Issue[] = checked.success
     ? []
-    : checked.error.issues.slice(0, mostProblems);
-  const draft = checked.success ? wholeDraft(checked.data, lost) : soundParts(reading.value, lost);
+    : checked.error.issues.slice(0, maxProblems);
+  const draft = checked.success
+    ? toDraft(checked.data, lost)
+    : extractValidDraft(document.value, lost);
   const diagnostics = sortDiagnostics([
-    ...reading.diagnostics,
-    ...issues.flatMap((issue) => fieldProblems(issue, reading, file)),
-    ...checkInventoryRules(draft, file, reading.locate).filter(({ code }) => !irrelevant.has(code)),
+    ...document.diagnostics,
+    ...issues.flatMap((issue) => describeIssue(issue, document, file)),
+    ...checkInventoryRules(draft, file, document.locate).filter(
+      ({ code }) => !irrelevant.has(code),
+    ),
   ]);
   if (!checked.success || hasErrors(diagnostics)) return { ok: false, diagnostics };
-  // If the declared losses leave a quorum, they do not decide what is recovered.
+  // If quorum survives the declared losses, compile a pre-incident bundle.
   const isKept = diagnostics.some(({ code }) => code === 'INV034');
   const inventory = resolve(checked.data, lost, isKept);
-  return { ok: true, inventory, locate: reading.locate, diagnostics };
+  return { ok: true, inventory, locate: document.locate, diagnostics };
 }
 
 /** Reported alone and without a position, so that no source excerpt can print the key. */
@@ -154,7 +158,8 @@ function resolve(text: InventoryText, lost: readonly string[], isKept: boolean):
     recovery: {
       ...asked,
       revisionBump: bump === 'none' ? null : bump,
-      // Only a reason that shows in the plan: so a plan gives its inventory back (plan/source.ts).
+      // Keep only a reason that appears in the plan, so that the inventory can be reconstructed
+      // from it.
       ...(because === null || because === namedBecause || asked.host === null ? {} : { because }),
     },
   };
@@ -166,29 +171,27 @@ function firstAndRest(addresses: readonly string[]): Host['addresses'] {
   return [first, ...rest];
 }
 
-// ---- Input of the rules ----------------------------------------------------------------------
-
-function wholeDraft({ hosts, ...settings }: InventoryText, lost: readonly string[]): Draft {
+function toDraft({ hosts, ...settings }: InventoryText, lost: readonly string[]): Draft {
   return { hosts: hosts.map((host, index) => ({ ...host, index })), ...settings, lost };
 }
 
-/** Every field that is valid on its own, whatever is wrong in the others. */
-function soundParts(value: unknown, lost: readonly string[]): Draft {
+/** Collects the individually valid fields, so that rules can run despite other errors. */
+function extractValidDraft(value: unknown, lost: readonly string[]): Draft {
   const { hosts, orchestrator, swarm, systemd, before, recovery, api } = asRecord(value);
   const { snapshot } = asRecord(recovery);
   return {
     hosts: (Array.isArray(hosts) ? hosts : []).map((host: unknown, index): DraftHost => {
       const { ports } = asRecord(host);
-      const sound = soundFields(hostObject.shape, host);
-      return { ...sound, ports: soundFields(portsObject.unwrap().shape, ports), index };
+      const valid = pickValidFields(hostObject.shape, host);
+      return { ...valid, ports: pickValidFields(portsObject.unwrap().shape, ports), index };
     }),
     orchestrator: orchestratorField.safeParse(orchestrator).data ?? null,
-    systemd: soundFields(systemdObject.unwrap().shape, systemd),
-    before: soundFields(beforeObject.unwrap().shape, before),
-    swarm: soundFields(swarmObject.unwrap().shape, swarm),
+    systemd: pickValidFields(systemdObject.unwrap().shape, systemd),
+    before: pickValidFields(beforeObject.unwrap().shape, before),
+    swarm: pickValidFields(swarmObject.unwrap().shape, swarm),
     recovery: {
-      ...soundFields(recoveryObject.unwrap().shape, recovery),
-      snapshot: soundFields(snapshotObject.unwrap().shape, snapshot),
+      ...pickValidFields(recoveryObject.unwrap().shape, recovery),
+      snapshot: pickValidFields(snapshotObject.unwrap().shape, snapshot),
     },
     api: apiObject.safeParse(api).data ?? null,
     lost,
@@ -196,7 +199,7 @@ function soundParts(value: unknown, lost: readonly string[]): Draft {
 }
 
 /** The valid fields of a value, by its shape; defaults for a missing value. */
-function soundFields<Shape extends Readonly<Record<string, z.ZodType>>>(
+function pickValidFields<Shape extends Readonly<Record<string, z.ZodType>>>(
   shape: Shape,
   value: unknown,
 ): { readonly [Key in keyof Shape]?: z.output<Shape[Key]> } {
@@ -210,11 +213,9 @@ function soundFields<Shape extends Readonly<Record<string, z.ZodType>>>(
   return Object.fromEntries(entries) as { [Key in keyof Shape]?: z.output<Shape[Key]> };
 }
 
-// ---- zod issues -> diagnostics ---------------------------------------------------------------
-
 type Issue = z.core.$ZodIssue;
 
-/** Reads numbers in quotes, as an answered question of "plan init" has them. True if there were any. */
+/** Converts quoted numbers, which result from filling in placeholders. Returns true if any changed. */
 function unquoteNumbers(root: unknown, issues: readonly Issue[]): boolean {
   let found = false;
   for (const issue of issues) {
@@ -227,28 +228,28 @@ function unquoteNumbers(root: unknown, issues: readonly Issue[]): boolean {
   return found;
 }
 
-function fieldProblems(issue: Issue, reading: Reading, file: string): readonly Diagnostic[] {
+function describeIssue(issue: Issue, document: JsonDocument, file: string): readonly Diagnostic[] {
   const path = plainPath(issue.path);
-  const label = labelOf(path);
-  const say = (code: Code, words: Pick<Diagnostic, 'what' | 'why' | 'remedy'>) =>
-    createDiagnostic(code, [file, reading.locate(path)], words);
-  const { found, parent, value } = lookUp(reading.value, path);
+  const label = formatPath(path);
+  const report = (code: Code, words: Pick<Diagnostic, 'what' | 'why' | 'remedy'>) =>
+    createDiagnostic(code, [file, document.locate(path)], words);
+  const { found, parent, value } = lookUp(document.value, path);
   const key = path.at(-1);
   const how = getPlaceholderHint(value);
   if (how !== null) {
     return [
-      say('INV061', {
+      report('INV061', {
         what: `${label} is not answered yet`,
-        why: '"plan init" could not learn it.',
-        remedy: how === '' ? 'Replace it by the value.' : `Answer it: ${how}`,
+        why: '"plan init" could not determine this value.',
+        remedy: how === '' ? 'Replace the placeholder with the real value.' : `Answer it: ${how}`,
       }),
     ];
   }
 
   if (!found && typeof key === 'string' && isObject(parent)) {
     return [
-      say('INV005', {
-        what: `"${key}" is missing from ${labelOf(path.slice(0, -1)) || 'the inventory'}`,
+      report('INV005', {
+        what: `"${key}" is missing from ${formatPath(path.slice(0, -1)) || 'the inventory'}`,
         why: 'It is required and has no default.',
         remedy: missingRemedies[key] ?? `Add "${key}"; "plan schema" describes it.`,
       }),
@@ -257,8 +258,8 @@ function fieldProblems(issue: Issue, reading: Reading, file: string): readonly D
   switch (issue.code) {
     case 'unrecognized_keys':
       return issue.keys
-        .slice(0, mostProblems)
-        .map((unknown) => unknownKey(issue, path, unknown, reading, file));
+        .slice(0, maxProblems)
+        .map((unknown) => unknownKey(issue, path, unknown, document, file));
     case 'custom': {
       const code: unknown = issue.params?.code;
       if (typeof code !== 'string' || !isCode(code)) break;
@@ -273,50 +274,53 @@ function fieldProblems(issue: Issue, reading: Reading, file: string): readonly D
         ];
       }
       return [
-        say(code, {
+        report(code, {
           what: `${label} is ${show(value)}`,
-          why: `It must be ${issue.message}.${strangeness(value)}`,
+          why: `It must be ${issue.message}.${describeUnusualCharacter(value)}`,
           remedy: malformedRemedies[code] ?? 'Correct the value.',
         }),
       ];
     }
     case 'invalid_type':
       if (typeof value === 'number' && ['int', 'number'].includes(issue.expected)) {
-        return [say('INV012', outOfRange(label, value, 'a whole number'))];
+        return [report('INV012', outOfRange(label, value, 'a whole number'))];
       }
-      return [say('INV006', wrongType(label, value, typeWords[issue.expected] ?? issue.expected))];
+      return [
+        report('INV006', wrongType(label, value, typeLabels[issue.expected] ?? issue.expected)),
+      ];
     case 'invalid_value': {
       const options = issue.values.map(String);
       if (typeof value !== 'string') {
-        return [say('INV006', wrongType(label, value, `one of ${quoted(options)}`))];
+        return [report('INV006', wrongType(label, value, `one of ${quoted(options)}`))];
       }
-      return [say('INV007', wrongWord(label, value, options))];
+      return [report('INV007', wrongChoice(label, value, options))];
     }
     case 'invalid_union': {
       if ('options' in issue && Array.isArray(issue.options)) {
         const options = issue.options.map(String);
-        if (typeof value === 'string') return [say('INV007', wrongWord(label, value, options))];
-        return [say('INV006', wrongType(label, value, `one of ${quoted(options)}`))];
+        if (typeof value === 'string')
+          return [report('INV007', wrongChoice(label, value, options))];
+        return [report('INV006', wrongType(label, value, `one of ${quoted(options)}`))];
       }
-      const words = issue.errors.flatMap(wordsAllowed);
+      const words = issue.errors.flatMap(listLiterals);
       if (typeof value === 'string' && words.length > 0) {
-        const why = `It must be ${issue.message}.${strangeness(value)}`;
-        return [say('INV007', { ...wrongWord(label, value, words), why })];
+        const why = `It must be ${issue.message}.${describeUnusualCharacter(value)}`;
+        return [report('INV007', { ...wrongChoice(label, value, words), why })];
       }
       // The branch that accepts the type of the value is the one that was meant.
       const meant = issue.errors.find((branch) => branch.every((inner) => isInside(inner, value)));
-      if (meant === undefined) return [say('INV006', wrongType(label, value, issue.message))];
+      if (meant === undefined) return [report('INV006', wrongType(label, value, issue.message))];
       return meant.flatMap((inner) =>
-        fieldProblems({ ...inner, path: [...issue.path, ...inner.path] }, reading, file),
+        describeIssue({ ...inner, path: [...issue.path, ...inner.path] }, document, file),
       );
     }
     case 'too_small':
     case 'too_big': {
       const limit =
         issue.code === 'too_small' ? `at least ${issue.minimum}` : `at most ${issue.maximum}`;
-      if (typeof value === 'number') return [say('INV012', outOfRange(label, value, limit))];
+      if (typeof value === 'number') return [report('INV012', outOfRange(label, value, limit))];
       return [
-        say('INV013', {
+        report('INV013', {
           what: `${label} has ${Array.isArray(value) ? value.length : 'too many or too few'} elements`,
           why: `It must have ${limit}.`,
           remedy:
@@ -328,7 +332,7 @@ function fieldProblems(issue: Issue, reading: Reading, file: string): readonly D
       break;
   }
   return [
-    say('INV006', {
+    report('INV006', {
       what: `${label} is ${show(value)}`,
       why: 'The schema of the inventory does not allow this value.',
       remedy: 'Use a value that "plan schema" allows.',
@@ -340,28 +344,28 @@ function unknownKey(
   issue: Issue,
   path: Path,
   key: string,
-  reading: Reading,
+  document: JsonDocument,
   file: string,
 ): Diagnostic {
   // The message of the schema is the list of known keys.
   const known = issue.message.split(' ');
   const close = findClosestMatch(key, known);
-  const position = reading.locateKey([...path, key]);
+  const position = document.locateKey([...path, key]);
   return createDiagnostic('INV004', [file, position], {
-    what: `unknown key "${truncate(key, 60)}" in ${labelOf(path) || 'the inventory'}`,
-    why: `The key would be ignored and a default used instead.${strangeness(key)}`,
-    remedy: close === null ? knownHere(known) : `Did you mean "${close}"?`,
+    what: `unknown key "${truncate(key, 60)}" in ${formatPath(path) || 'the inventory'}`,
+    why: `The key would be ignored and a default used instead.${describeUnusualCharacter(key)}`,
+    remedy: close === null ? listKnownKeys(known) : `Did you mean "${close}"?`,
   });
 }
 
-function knownHere(known: readonly string[]): string {
+function listKnownKeys(known: readonly string[]): string {
   const list = `Known keys here: ${known.join(', ')}.`;
   // The branch for plain HTTP has no other key.
   return known.join() === 'scheme' ? `${list} Certificates need "scheme": "https".` : list;
 }
 
-/** The words that a branch of a union accepts as the value. */
-function wordsAllowed(branch: readonly Issue[]): readonly string[] {
+/** Lists the literal values that a union branch accepts. */
+function listLiterals(branch: readonly Issue[]): readonly string[] {
   return branch.flatMap((inner) =>
     inner.code === 'invalid_value' && inner.path.length === 0 ? inner.values.map(String) : [],
   );
@@ -379,23 +383,23 @@ function wrongType(label: string, value: unknown, wanted: string) {
     why: 'Values are not converted to another type.',
     remedy:
       label === ''
-        ? `It begins with {"cluster": NAME, "hosts": [. ${howToBegin}`
+        ? `It begins with {"cluster": NAME, "hosts": [. ${initHint}`
         : remedyForType(value, wanted),
   };
 }
 
 function remedyForType(value: unknown, wanted: string): string {
-  if (wanted === typeWords.string && typeof value === 'number')
+  if (wanted === typeLabels.string && typeof value === 'number')
     return 'Put the value in double quotes.';
-  if (wanted === typeWords.array) return 'Put the value in square brackets.';
+  if (wanted === typeLabels.array) return 'Put the value in square brackets.';
   return `Write ${wanted}.`;
 }
 
-function wrongWord(label: string, value: string, options: readonly string[]) {
+function wrongChoice(label: string, value: string, options: readonly string[]) {
   const close = findClosestMatch(value, options);
   return {
     what: `${label} is ${show(value)}`,
-    why: `It must be ${options.length > 1 ? 'one of ' : ''}${quoted(options)}.${strangeness(value)}`,
+    why: `It must be ${options.length > 1 ? 'one of ' : ''}${quoted(options)}.${describeUnusualCharacter(value)}`,
     remedy: close === null ? 'Use one of these values.' : `Did you mean "${close}"?`,
   };
 }
@@ -408,7 +412,7 @@ function outOfRange(label: string, value: number, limit: string) {
   };
 }
 
-const typeWords: Readonly<Record<string, string>> = {
+const typeLabels: Readonly<Record<string, string>> = {
   string: 'text in double quotes',
   number: 'a number',
   int: 'a whole number',
@@ -418,7 +422,7 @@ const typeWords: Readonly<Record<string, string>> = {
 };
 
 const malformedRemedies: Partial<Readonly<Record<Code, string>>> = {
-  INV008: 'Use the name from the running system. Names of another form are not supported.',
+  INV008: 'Use the name from the running cluster. Other formats are not supported.',
   INV009: 'Use an address of this host. Put ports into "ports".',
   INV010: 'Use the absolute path that "realpath" prints on the host.',
   INV011: 'Copy it from the output of sha256sum, or from /etc/machine-id.',
@@ -445,7 +449,7 @@ function show(value: unknown): string {
 }
 
 /** Names the first character that is not printable ASCII, which may look as if it were. */
-function strangeness(value: unknown): string {
+function describeUnusualCharacter(value: unknown): string {
   const strange = typeof value === 'string' ? findUnusualCharacter(value) : null;
   return strange === null ? '' : ` It contains ${describeCharacter(strange)}.`;
 }
@@ -454,7 +458,7 @@ function quoted(words: readonly string[]): string {
   return words.map((word) => `"${word}"`).join(', ');
 }
 
-function labelOf(path: Path): string {
+function formatPath(path: Path): string {
   return path
     .map((step, i) => (typeof step === 'number' ? `[${step}]` : `${i === 0 ? '' : '.'}${step}`))
     .join('');

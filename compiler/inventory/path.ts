@@ -1,4 +1,4 @@
-// Paths on a host: what they may consist of, which are not for data, and which lie in each other.
+// Validates and classifies paths on the hosts.
 
 // No control, format (bidirectional overrides), surrogate, ignorable or line-separator characters, and
 // of the spaces only the ordinary one: bash must get exactly what a reviewer sees in the script.
@@ -7,7 +7,7 @@ const invisible =
   '\\u00a0\\u1680\\u2000-\\u200a\\u202f\\u205f\\u2800\\u3000';
 const component = (but = '') => `(\\/(?!\\.{1,2}(\\/|$))[^\\/${but}${invisible}]+)`;
 
-/** An absolute path; one of at least two components; one that can stand in PATH. */
+/** Any absolute path, one with at least two components, and one that is valid in PATH. */
 export const absolutePath = new RegExp(`^${component()}+$`, 'u');
 export const deepPath = new RegExp(`^${component()}{2,}$`, 'u');
 export const searchPath = new RegExp(`^${component(':')}+$`, 'u');
@@ -26,15 +26,14 @@ export function fitsPathLimits(path: string): boolean {
   );
 }
 
-/** Whether a path fits into the address of a socket. */
 export function fitsSocket(path: string): boolean {
   return Buffer.byteLength(path) <= longestSocket;
 }
 
-/** Where the kernel shows devices and itself, and nothing is on a disk. */
+/** Virtual file systems. */
 const virtual = ['/dev', '/proc', '/sys'];
 
-/** Directories of the system with everything in them: programs, settings, and what a restart removes. */
+/** Trees that must not hold a data directory at any depth. */
 const systemTrees = [
   ...virtual,
   ...directories('/', 'bin boot etc lib lib32 lib64 run sbin'),
@@ -42,7 +41,7 @@ const systemTrees = [
   ...directories('/var/', 'run lib/containerd lib/dpkg lib/systemd'),
 ];
 
-/** Directories of the system. Data is in a directory of its own. */
+/** Directories that a data directory must not equal or contain. */
 const system = [
   ...systemTrees,
   ...directories('/', 'home media mnt opt root srv tmp usr var'),
@@ -55,17 +54,16 @@ const system = [
   ...directories('/var/lib/', 'docker docker/volumes'),
 ].sort();
 
-/** The paths of directories whose names stand in a text with spaces. */
 function directories(folder: string, names: string): readonly string[] {
   return names.split(' ').map((name) => `${folder}${name}`);
 }
 
-/** The directory of the system that a path is, or contains; or null. */
+/** Returns a system directory that the path equals or contains. */
 export function findSystemDirectoryWithin(path: string): string | null {
   return system.find((each) => isInside(each, path)) ?? null;
 }
 
-/** The same, or the directory of the system that a path is in, if no data belongs there. */
+/** Also matches paths inside a system tree. */
 export function findSystemDirectory(path: string): string | null {
   return (
     findSystemDirectoryWithin(path) ?? systemTrees.find((each) => isInside(path, each)) ?? null
@@ -77,7 +75,7 @@ export function findVirtualFilesystem(path: string): string | null {
   return virtual.find((each) => isInside(path, each)) ?? null;
 }
 
-/** Whether a path is a directory, or lies in it. */
+/** Whether the path equals the directory or is below it. */
 export function isInside(path: string, directory: string): boolean {
   return `${path}/`.startsWith(`${directory}/`);
 }
@@ -88,5 +86,5 @@ export function listAncestors(path: string): readonly string[] {
   return parts.map((_, index) => `/${parts.slice(0, parts.length - index).join('/')}`);
 }
 
-/** What a script renames in a data directory before its host comes back. */
+/** Subdirectories of the data directory that a recovery renames. */
 export const renamedDirectories = ['etcd', 'certificates'] as const;

@@ -1,13 +1,13 @@
-// A value that is not known yet: a text that begins with a mark and says how to find the answer.
+// Placeholders stand for values that `plan init` could not determine.
 
 const mark = '?? ';
 
-/** The value that stands for an open question, such as `?? on host-1: cat /etc/machine-id`. */
+/** Creates a value such as `?? on host-1: cat /etc/machine-id`. */
 export function createPlaceholder(how: string): string {
   return mark + how;
 }
 
-/** How to answer, if the value is an open question; or null. */
+/** Returns null if the value is not a placeholder. */
 export function getPlaceholderHint(value: unknown): string | null {
   if (typeof value !== 'string' || !value.startsWith(mark.trim())) return null;
   return value.slice(mark.trim().length).trim();

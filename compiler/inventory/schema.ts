@@ -1,4 +1,4 @@
-// The zod object of an inventory: parsed JSON -> Inventory, and its JSON Schema.
+// The inventory schema, from which its types, JSON Schema and reference page are derived.
 
 import * as z from 'zod';
 import { type Host, hostMode, hostState, type ValueOf } from '../cluster/hosts.ts';
@@ -17,7 +17,7 @@ export type Inventory = Pick<
   /** A null revision bump is the text's "none". */
   readonly recovery: Omit<Text['recovery'], 'revisionBump' | 'because'> & {
     readonly revisionBump: number | null;
-    /** Left out if the text has none, so that the digests of older inventories stay. */
+    /** Omitted when unset, to keep the digests of older inventories stable. */
     readonly because?: string;
   };
 };
@@ -67,11 +67,11 @@ function text(
     });
 }
 
-const pathWords =
+const pathSyntax =
   'an absolute path without empty, "." or ".." components, trailing slash or control characters';
 
-/** The rule that a path breaks: of its characters, or of its length. */
-function pathRule(pattern: RegExp, words = pathWords): (value: string) => string {
+/** Describes whichever rule the path breaks: syntax or length. */
+function pathRule(pattern: RegExp, words = pathSyntax): (value: string) => string {
   return (value) =>
     pattern.test(value)
       ? 'a path of at most 1024 characters and 3584 bytes, with at most 255 bytes in each component'
@@ -89,12 +89,12 @@ function path(field: Field) {
 const addressRule =
   'the IPv4 address, IPv6 address without brackets and zone, or host name of one machine';
 
-/** The rule that an address breaks. Octal and hexadecimal parts are another address to some programs. */
-function addressWords(value: string): string {
+/** Warns about octal and hexadecimal forms, which programs interpret differently. */
+function describeAddressRule(value: string): string {
   const other = parseLegacyAddress(value);
   return other === null
     ? addressRule
-    : `${addressRule}; this is octal, hexadecimal or short, and some programs read ${other}`;
+    : `${addressRule}; this uses octal, hexadecimal or short notation, which some programs read as ${other}`;
 }
 
 /** An object without unknown keys; the error message is the list of known keys. */
@@ -121,7 +121,6 @@ interface Numbers {
   readonly unit: string;
 }
 
-/** A whole number with its range and its default. */
 function integer(description: string, { min, max, standard, unit }: Numbers) {
   return z
     .int()
@@ -133,12 +132,12 @@ function integer(description: string, { min, max, standard, unit }: Numbers) {
 
 function port(service: string, standard: number) {
   const range = { min: 1, max: 65535 };
-  return integer(`TCP port of ${service}.`, { ...range, standard, unit: 'TCP port' });
+  return integer(`TCP port for ${service}.`, { ...range, standard, unit: 'TCP port' });
 }
 
 function deadline(wait: string, standard: number) {
   const range = { min: 1, max: 86400 };
-  return integer(`Limit of the wait for ${wait}.`, { ...range, standard, unit: 'seconds' });
+  return integer(`How long to wait for ${wait}.`, { ...range, standard, unit: 'seconds' });
 }
 
 const notes = z
@@ -147,15 +146,14 @@ const notes = z
   .nullable()
   .default(null)
   .meta({
-    description: 'Free text for people. It is copied to the plan and the runbook, not to scripts.',
+    description: 'Free-form notes. Copied to the plan and the runbook, but not to scripts.',
     examples: ['Power cut in room 2 on Monday; both disks are intact.'],
   });
 
-/** The ports of a host, in the text. */
 export const portsObject = strict({
   api: port('the Control Plane API', 3000),
-  etcdClient: port('the embedded etcd for clients', 2379),
-  etcdPeer: port('the embedded etcd for other members', 2380),
+  etcdClient: port('etcd client traffic', 2379),
+  etcdPeer: port('etcd peer traffic', 2380),
 })
   .prefault({})
   .meta({
@@ -163,11 +161,10 @@ export const portsObject = strict({
     examples: [{ api: 3000, etcdClient: 2379, etcdPeer: 2380 }],
   });
 
-/** One host, in the text. */
 export const hostObject = strict({
   id: text(
     'INV008',
-    '1 to 63 lower-case letters, digits and hyphens, no hyphen first or last',
+    '1 to 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen',
     hostId,
     {
       description: 'Host id: PGEDGE_HOST_ID, as listed by GET /v1/hosts.',
@@ -178,7 +175,7 @@ export const hostObject = strict({
     .array(
       text(
         'INV009',
-        addressWords,
+        describeAddressRule,
         addressLetters,
         {
           description: 'Address by which the other hosts reach this host.',
@@ -199,7 +196,7 @@ export const hostObject = strict({
   }),
   dataDirectory: text(
     'INV010',
-    pathRule(deepPath, `${pathWords}, with at least two components`),
+    pathRule(deepPath, `${pathSyntax}, with at least two components`),
     deepPath,
     {
       description: `Control Plane data directory, which holds etcd/ and certificates/. With systemd the default is ${defaultDataDirectory.systemd}.`,
@@ -211,7 +208,7 @@ export const hostObject = strict({
   service: orNull(
     text(
       'INV008',
-      '1 to 63 letters, digits, hyphens and underscores, no hyphen or underscore first or last',
+      '1 to 63 letters, digits, hyphens and underscores, starting and ending with a letter or digit',
       new RegExp(`${swarmName.source}|${unitName.source}`, 'u'),
       {
         description:
@@ -226,7 +223,8 @@ export const hostObject = strict({
       '32 lower-case hexadecimal digits, not all zero',
       hex32,
       {
-        description: '/etc/machine-id of the host. Scripts refuse to run on another machine.',
+        description:
+          'Contents of /etc/machine-id. If set, scripts refuse to run on a different machine, except when they set up a replacement.',
         examples: ['4d2f6a1c9b8e4f0fa7c35b6d2e1f0a9b'],
       },
       (value) => hex32.test(value) && !/^0+$/u.test(value),
@@ -237,9 +235,7 @@ export const hostObject = strict({
     .default(null)
     .meta({
       description:
-        'State of the host: alive; returning (lost, comes back with its disk); replaced (lost, a ' +
-        'new machine takes its place); gone (lost, never comes back); lost (not known yet). ' +
-        'If no host has a state, this is a plan for before an incident. Otherwise null is alive.',
+        'alive; returning (down, comes back with its disk); replaced (a new machine takes its place); gone (never comes back); lost (down, outcome unknown). If no host has a state, a pre-incident bundle is compiled. Otherwise hosts without one are alive.',
       examples: ['returning'],
     }),
   notes,
@@ -251,14 +247,15 @@ export const hostObject = strict({
 const certificate = (what: string, file: string) =>
   path({ description: `Path of ${what} on every host.`, examples: [`/etc/pgedge/${file}`] });
 
-/** How the API is reached, as written in the text. */
 export const apiObject = z
   .discriminatedUnion('scheme', [
     strict({
-      scheme: z.literal('http').meta({ description: 'Plain HTTP.', examples: ['http'] }),
+      scheme: z.literal('http').meta({ description: 'http: plain HTTP.', examples: ['http'] }),
     }),
     strict({
-      scheme: z.literal('https').meta({ description: 'HTTP over TLS.', examples: ['https'] }),
+      scheme: z
+        .literal('https')
+        .meta({ description: 'https: TLS with a client certificate.', examples: ['https'] }),
       caCert: certificate('the CA certificate that signed the API server certificates', 'ca.crt'),
       clientCert: certificate('the client certificate', 'client.crt'),
       clientKey: certificate('the key of the client certificate', 'client.key'),
@@ -270,11 +267,10 @@ export const apiObject = z
     examples: [{ scheme: 'http' }],
   });
 
-/** The Swarm stack, in the text. */
 export const swarmObject = strict({
   stack: text(
     'INV008',
-    '1 to 63 letters, digits, hyphens and underscores, no hyphen or underscore first or last',
+    '1 to 63 letters, digits, hyphens and underscores, starting and ending with a letter or digit',
     swarmName,
     {
       description: 'Name of the Swarm stack of the Control Plane.',
@@ -290,10 +286,10 @@ export const swarmObject = strict({
   dockerSocket: text(
     'INV010',
     (value) =>
-      fitsSocket(value) ? pathWords : 'the path of a socket, which has at most 107 bytes',
+      fitsSocket(value) ? pathSyntax : 'the path of a socket, which has at most 107 bytes',
     absolutePath,
     {
-      description: 'Docker socket on every host. Scripts use no other Docker.',
+      description: 'Docker socket on every host. Scripts ignore DOCKER_HOST and Docker contexts.',
       examples: ['/var/run/docker.sock'],
     },
     (value) => fitsSocket(value) && isPath(absolutePath)(value),
@@ -335,16 +331,13 @@ const accountName = (what: string, example: string) =>
     examples: [example],
   });
 
-/** The snapshot to restore, in the text. */
 export const snapshotObject = strict({
   source: z
     .enum(['freshest', 'salvage', 'saved', 'raw'])
     .default('freshest')
     .meta({
       description:
-        'freshest: the larger revision of salvage and, if there is a path, the saved snapshot; ' +
-        'salvage: data of the recovery host; saved: file of "etcdctl snapshot save"; ' +
-        'raw: copy of member/snap/db, which contains no hash.',
+        'salvage: the recovery host\'s own data; saved: a file from "etcdctl snapshot save"; raw: a copy of member/snap/db, which has no integrity hash; freshest: the host\'s data or the saved file, whichever has the higher revision.',
       examples: ['freshest'],
     }),
   path: orNull(
@@ -355,28 +348,26 @@ export const snapshotObject = strict({
   ),
   sha256: orNull(
     text('INV011', '64 lower-case hexadecimal digits', hex64, {
-      description: 'SHA-256 of the file at path. Scripts refuse another file.',
+      description: 'Expected SHA-256 of the snapshot file. Scripts stop on a mismatch.',
       examples: ['9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08'],
     }),
   ),
 })
   .prefault({})
   .meta({
-    description: 'The snapshot to restore (guide 1.1, 1.2, 2.3).',
+    description: 'The snapshot to restore.',
     examples: [{ source: 'saved', path: '/var/backups/etcd.db' }],
   });
 
-/** The recovery, in the text. */
 export const recoveryObject = strict({
   host: orNull(
     text(
       'INV008',
-      '1 to 63 lower-case letters, digits and hyphens, no hyphen first or last',
+      '1 to 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen',
       hostId,
       {
         description:
-          'Id of the server host to restore on. null: the first that is alive; or, before an ' +
-          'incident, one bundle for each server host.',
+          'Server host to restore on. Defaults to the first surviving one; a pre-incident bundle covers all of them.',
         examples: ['host-1'],
       },
     ),
@@ -391,8 +382,8 @@ export const recoveryObject = strict({
     .nullable()
     .default(null)
     .meta({
-      description: 'Why that host. "plan choose" writes it; it is copied to the runbook.',
-      examples: ['it holds the most of the hosts compared, revision 4521 (host-1 4321)'],
+      description: 'Why this host was chosen. Written by "plan choose" and shown in the runbook.',
+      examples: ['it has the highest etcd revision, 4521 (host-1 has 4321)'],
     }),
   snapshot: snapshotObject,
   revisionBump: z
@@ -402,8 +393,7 @@ export const recoveryObject = strict({
     .default(1_000_000_000)
     .meta({
       description:
-        'Added to the revision at the restore, so that no watcher sees it go backwards ' +
-        '(guide 2.3). "none": not changed.',
+        'Added to the revision on restore, so that watchers never see it go backwards. "none" disables the bump.',
       examples: [1_000_000_000, 'none'],
       'x-unit': 'revisions',
     }),
@@ -411,12 +401,12 @@ export const recoveryObject = strict({
     .enum(['loopback', 'skip'])
     .default('loopback')
     .meta({
-      description: 'Guide 3.2 a: try the restored member on loopback ports, or skip it.',
+      description:
+        'Whether phase 3 first starts the restored member on loopback ports to verify its membership.',
       examples: ['loopback'],
     }),
   tokenWindow: integer(
-    'Guide 3.2 b: how long the restored etcd rejects old login tokens, so that surviving ' +
-      'databases and client hosts log in again. 0: restart each of them by hand instead.',
+    'How long the restored etcd rejects old auth tokens in phase 3, which makes surviving databases and client hosts reauthenticate. With 0 you must restart them yourself.',
     { min: 0, max: 600, standard: 12, unit: 'seconds' },
   ),
   rejoin: z
@@ -424,14 +414,17 @@ export const recoveryObject = strict({
     .default('evidence')
     .meta({
       description:
-        'evidence: hosts with disk, record and credentials are reattached. guide: every server ' +
-        'host is removed, also from its databases, and joined again.',
+        'evidence: reattach hosts that still have their disk, host entry and credentials. guide: remove every other server host, including from its databases, and join it again.',
       examples: ['evidence'],
     }),
   restart: z
     .enum(['rolling', 'all-at-once', 'none'])
     .default('rolling')
-    .meta({ description: 'Restart of phase 8 (guide 8.1).', examples: ['rolling'] }),
+    .meta({
+      description:
+        'How phase 8 restarts the Control Plane: one host at a time, all at once, or not at all.',
+      examples: ['rolling'],
+    }),
   owner: z
     .union(
       [
@@ -445,21 +438,21 @@ export const recoveryObject = strict({
     )
     .default('reference')
     .meta({
-      description: 'Owner of the restored directory: owner of the old one, or a named account.',
+      description: 'Owner of the restored directory. "reference" keeps the previous owner.',
       examples: ['reference', { user: 'root', group: 'root' }],
     }),
   deadlines: strict({
-    stop: deadline('containers to stop, and for ports and etcd files to be closed', 60),
+    stop: deadline('the Control Plane to stop and release its ports and etcd files', 60),
     swarm: deadline('a Swarm leader or a ready node', 120),
-    etcd: deadline('an etcd that a script has started', 60),
+    etcd: deadline('a temporary etcd to start', 60),
     api: deadline('the Control Plane API', 180),
-    fresh: deadline('a fresh status of a host or instance', 90),
+    fresh: deadline('an up-to-date host or instance status', 90),
     task: deadline('a Control Plane task', 600),
-    join: deadline('a member that has joined and votes', 600),
+    join: deadline('a new member to become a voter', 600),
   })
     .prefault({})
     .meta({
-      description: 'Limits of the waits.',
+      description: 'Timeouts.',
       examples: [{ stop: 60, task: 600 }],
       'x-unit': 'seconds',
     }),
@@ -467,11 +460,11 @@ export const recoveryObject = strict({
     directory: orNull(
       text(
         'INV010',
-        pathRule(searchPath, `${pathWords}, and without a colon`),
+        pathRule(searchPath, `${pathSyntax}, and without a colon`),
         searchPath,
         {
           description:
-            'Directory of etcd, etcdctl and etcdutl 3.6 on the hosts. null: found by PATH.',
+            'Directory that holds etcd, etcdctl and etcdutl 3.6 on the hosts. By default the system PATH is searched.',
           examples: ['/opt/etcd-3.6'],
         },
         isPath(searchPath),
@@ -485,9 +478,9 @@ export const recoveryObject = strict({
     }),
 })
   .prefault({})
-  .meta({ description: 'Options of the recovery.', examples: [{ host: 'host-1' }] });
+  .meta({ description: 'Recovery options.', examples: [{ host: 'host-1' }] });
 
-/** Where copies of snapshots go. No word of it can be an option, or hold the key of a storage. */
+/** A backup destination. The pattern excludes options and inline credentials. */
 const target = (what: string, example: string) =>
   orNull(
     text(
@@ -500,35 +493,34 @@ const target = (what: string, example: string) =>
 
 const exampleRecipient = 'age14cvmqn97s68nd3j6k2fyg9sle96n7g366rg0cqpkt8jvq5u8v52q45stnf';
 
-/** What a timer does before an incident, in the text. */
 export const beforeObject = strict({
   schedule: z
     .enum(['daily', 'hourly'])
     .default('daily')
     .meta({ description: 'How often the timer takes a backup.', examples: ['hourly'] }),
-  hour: integer('Hour of the day in which the timer saves a snapshot, by the clock of the host.', {
+  hour: integer("Hour of the daily backup, in the host's local time.", {
     min: 0,
     max: 23,
     standard: 3,
     unit: 'hours',
   }),
-  keep: integer('Number of snapshots that are kept on each host. The oldest are removed first.', {
+  keep: integer('Number of backups to keep on each host. The oldest are deleted first.', {
     min: 1,
     max: 1000,
     standard: 14,
     unit: 'snapshots',
   }),
-  share: integer('Share of the disk that they may use. The newest one is always kept.', {
+  share: integer('Maximum share of the disk used by backups. The newest backup is always kept.', {
     min: 1,
     max: 50,
     standard: 10,
     unit: 'percent',
   }),
   rsync: target(
-    'Target of rsync for a copy of each snapshot. Snapshots contain the secrets of the cluster.',
+    'rsync destination for off-host copies. Backups contain cluster secrets, so set recipients too.',
     'backup@backup.example.com:acme/',
   ),
-  rclone: target('The same for rclone: a remote of its configuration, with a path.', 's3:acme'),
+  rclone: target('rclone destination (REMOTE:PATH) for off-host copies.', 's3:acme'),
   proxy: orNull(
     text(
       'INV016',
@@ -570,26 +562,24 @@ export const beforeObject = strict({
 })
   .prefault({})
   .meta({
-    description: 'Snapshots before an incident, by the scripts in before/.',
+    description: 'Scheduled backups, taken by the scripts in before/.',
     examples: [{ keep: 30, rsync: 'backup@backup.example.com:acme/' }],
   });
 
-/** The complete text. */
 export const inventoryObject = strict({
   $schema: z
     .string()
     .optional()
     .meta({
-      description: 'Address of the JSON Schema, for editors. plan does not read it.',
+      description: 'Location of the JSON Schema, for editors. Ignored by plan.',
       examples: ['./inventory.schema.json'],
     }),
   cluster: text(
     'INV008',
-    '1 to 40 lower-case letters, digits and hyphens, no hyphen first or last',
+    '1 to 40 lower-case letters, digits and hyphens, not starting or ending with a hyphen',
     name,
     {
-      description:
-        'Name of the cluster. Part of the names of locks, logs and folders on the hosts.',
+      description: 'Cluster name. Used in the names of locks, logs and directories on the hosts.',
       examples: ['production-eu'],
     },
   ),

@@ -1,4 +1,4 @@
-// A file -> its text, or why it cannot be read. Every wait and every read has a limit.
+// Reads input files with size and time limits, returning diagnostics instead of throwing.
 
 import { isUtf8 } from 'node:buffer';
 import {
@@ -17,54 +17,49 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { truncate } from '../util/characters.ts';
 
-/** How much is read of a file that a person names, in bytes. */
+/** The size limit for user input, in bytes. */
 const inputLimit = 16 * 1024 * 1024;
-/** Plans of large clusters are longer than any inventory; and so are files of a bundle. */
+/** Plans and other bundle files can be much larger than an inventory. */
 export const planLimit = 256 * 1024 * 1024;
 
-/** How long a pipe is waited for, in milliseconds: without a writer, and with one that is silent. */
-const patience = { nobody: 2000, silent: 30_000 };
+/** Timeouts for a pipe with no writer and for one with a silent writer. */
+const pipeTimeoutMs = { nobody: 2000, silent: 30_000 };
 
-/** What `-` is called in diagnostics. */
 const standardInput = '<stdin>';
 
-/** The name of an input in diagnostics. */
 export function inputName(file: string): string {
   return file === '-' ? standardInput : file;
 }
 
-/**
- * The text of what a person names: a file, a pipe or `-`, in any encoding that editors write. Or the
- * diagnostic that says why there is none: a device, a directory, a pipe that nobody writes to, too much.
- */
+/** Reads a file, a pipe or `-` in any common text encoding. */
 export async function readInput(file: string, limit = inputLimit): Promise<string | Diagnostic> {
   let descriptor: number | null = null;
   try {
     const isStandard = file === '-' || file === '/dev/stdin';
-    const unfit = unfitFor(isStandard ? fstatSync(0) : statSync(file), limit);
-    if (unfit !== null) return unreadable(file, unfit);
+    const problem = findInputProblem(isStandard ? fstatSync(0) : statSync(file), limit);
+    if (problem !== null) return unreadable(file, problem);
     descriptor = isStandard ? 0 : openSync(file, constants.O_RDONLY | (constants.O_NONBLOCK ?? 0));
     const kind = fstatSync(descriptor);
     // Opened by Node as a stream, a pipe or socket no longer blocks a read.
     if (isStandard && !kind.isFile()) process.stdin.pause();
     const bytes = await readAll(descriptor, kind.isFIFO() && !isStandard, limit);
-    return typeof bytes === 'string' ? unreadable(file, bytes) : decoded(file, bytes);
+    return typeof bytes === 'string' ? unreadable(file, bytes) : decodeText(file, bytes);
   } catch (error) {
-    return unreadable(file, reasonOf(error));
+    return unreadable(file, describeError(error));
   } finally {
     if (descriptor !== null && descriptor > 0) closeSync(descriptor);
   }
 }
 
-/** The text of a regular file of a bundle, byte for byte: digests are computed from it. */
+/** Reads a bundle file without normalization, because digests are computed from the text. */
 export function readText(file: string): string | Diagnostic {
   const read = readRegularFile(file, planLimit);
-  return typeof read === 'string' ? unreadable(file, read) : exactly(file, read.bytes);
+  return typeof read === 'string' ? unreadable(file, read) : decodeUtf8(file, read.bytes);
 }
 
 /**
- * The bytes of a regular file and its mode, or why it has none. Links are not followed, and it is opened once, so
- * that nothing can take its place.
+ * Reads a regular file, or returns the reason for failure. A single descriptor is checked and read,
+ * so the file cannot be swapped in between.
  */
 export function readRegularFile(
   file: string,
@@ -79,17 +74,16 @@ export function readRegularFile(
     if (found.size > limit) return tooLarge(limit);
     return { bytes: readFileSync(descriptor), mode: found.mode };
   } catch (error) {
-    return getErrorCode(error) === 'ELOOP' ? 'it is a symbolic link' : reasonOf(error);
+    return getErrorCode(error) === 'ELOOP' ? 'it is a symbolic link' : describeError(error);
   } finally {
     if (descriptor !== null) closeSync(descriptor);
   }
 }
 
-/** Why a file of that kind is not read, or null. */
-function unfitFor(kind: Stats, limit: number): string | null {
+function findInputProblem(kind: Stats, limit: number): string | null {
   if (kind.isDirectory()) return 'it is a directory';
   if (kind.isCharacterDevice() && process.stdin.isTTY && kind.rdev === fstatSync(0).rdev) {
-    return 'it is a terminal; give a file, or a pipe with the text';
+    return 'it is a terminal; specify a file or pipe the input';
   }
   if (kind.isCharacterDevice() || kind.isBlockDevice()) return 'it is a device';
   if (kind.isFile() && kind.size > limit) return tooLarge(limit);
@@ -97,23 +91,23 @@ function unfitFor(kind: Stats, limit: number): string | null {
 }
 
 function tooLarge(limit: number): string {
-  return `it has more than ${limit / 1024 / 1024} MiB`;
+  return `it is larger than ${limit / 1024 / 1024} MiB`;
 }
 
-/** Everything up to the end, or why not. A named pipe is empty before its writer comes. */
+/** Reads to the end of input. A named pipe looks empty until its writer connects. */
 async function readAll(
   descriptor: number,
   isNamed: boolean,
   limit: number,
 ): Promise<Buffer | string> {
   const chunks: Buffer[] = [];
-  const room = Buffer.alloc(256 * 1024);
+  const buffer = Buffer.alloc(256 * 1024);
   let size = 0;
   let last = performance.now();
   for (;;) {
-    const count = readSome(descriptor, room);
+    const count = readSome(descriptor, buffer);
     if (count !== null && count > 0) {
-      chunks.push(Buffer.from(room.subarray(0, count)));
+      chunks.push(Buffer.from(buffer.subarray(0, count)));
       size += count;
       if (size > limit) return tooLarge(limit);
       last = performance.now();
@@ -122,16 +116,16 @@ async function readAll(
     const nobody = count === 0;
     if (nobody && (size > 0 || !isNamed)) return Buffer.concat(chunks);
     const waited = performance.now() - last;
-    if (nobody && waited > patience.nobody) return 'it is a pipe, and nobody writes to it';
-    if (waited > patience.silent) return `nothing came for ${patience.silent / 1000} s`;
+    if (nobody && waited > pipeTimeoutMs.nobody) return 'it is a pipe with no writer';
+    if (waited > pipeTimeoutMs.silent) return `no input for ${pipeTimeoutMs.silent / 1000} s`;
     await pause(20);
   }
 }
 
 /** How many bytes were read: 0 at the end, null if there are none yet. */
-function readSome(descriptor: number, room: Buffer): number | null {
+function readSome(descriptor: number, buffer: Buffer): number | null {
   try {
-    return readSync(descriptor, room);
+    return readSync(descriptor, buffer);
   } catch (error) {
     if (getErrorCode(error) === 'EAGAIN') return null;
     if (getErrorCode(error) === 'EOF') return 0;
@@ -139,19 +133,18 @@ function readSome(descriptor: number, room: Buffer): number | null {
   }
 }
 
-/** The text in what editors, shells and spreadsheets save, with line feeds. */
-function decoded(file: string, bytes: Buffer): string | Diagnostic {
-  const encoding = encodingOf(bytes);
+/** Detects the encoding and normalizes line endings. */
+function decodeText(file: string, bytes: Buffer): string | Diagnostic {
+  const encoding = detectEncoding(bytes);
   if (encoding !== null) {
     // Without `stream`, Node 20 takes Windows-1252 for Latin-1, which has no dashes and quotation marks.
     const text = new TextDecoder(encoding).decode(bytes, { stream: true });
     return text.replace(/\r\n?/gu, '\n');
   }
-  return exactly(file, bytes);
+  return decodeUtf8(file, bytes);
 }
 
-/** The text of exactly these bytes, which are UTF-8. */
-function exactly(file: string, bytes: Buffer): string | Diagnostic {
+function decodeUtf8(file: string, bytes: Buffer): string | Diagnostic {
   if (isUtf8(bytes)) return bytes.toString('utf8');
   const isArchive = bytes.toString('hex', 0, 2) === '1f8b';
   return unreadable(
@@ -163,7 +156,7 @@ function exactly(file: string, bytes: Buffer): string | Diagnostic {
 }
 
 /** The encoding of a text that begins with two ASCII characters, as JSON, YAML and PEM do. */
-function encodingOf(bytes: Buffer): string | null {
+function detectEncoding(bytes: Buffer): string | null {
   const [first, second] = bytes;
   const mark = bytes.toString('hex', 0, 2);
   if (mark === 'fffe' || (second === 0 && first !== 0)) return 'utf-16le';
@@ -173,8 +166,8 @@ function encodingOf(bytes: Buffer): string | null {
 }
 
 /**
- * What no Western European text in Windows-1252 has: control characters, three accented letters in a row
- * (Cyrillic, Greek), and signs in a word (Polish, or the code page of a DOS window).
+ * Signs that the text is not Windows-1252: control characters, three accented letters in a row
+ * (Cyrillic, Greek), or symbols inside a word (Polish, DOS code pages).
  */
 const foreign = new RegExp(
   [
@@ -199,34 +192,33 @@ function unreadable(given: string, reason: string): Diagnostic {
   const file = inputName(given);
   return createDiagnostic('BUN001', file, {
     what: `${truncate(file)} cannot be read: ${reason}`,
-    why: 'There is nothing to work on.',
+    why: 'The command needs this input.',
     remedy: remedyFor(given),
   });
 }
 
-/** A bundle is a directory with an inventory and a plan, and each command reads one of them. */
+/** If the user passed a bundle directory, suggest the files inside it. */
 function remedyFor(given: string): string {
   const inside = ['inventory.json', 'plan.json']
     .map((name) => join(given, name))
     .filter((path) => existsSync(path));
   return inside.length === 0
-    ? 'Name a text file that is there and may be read.'
-    : `Name a file in it: ${inside.join(' or ')}.`;
+    ? 'Specify an existing, readable text file.'
+    : `Specify a file in it: ${inside.join(' or ')}.`;
 }
 
-/** What people read for an error of the operating system, by its code. */
 const reasons: Readonly<Record<string, string>> = {
   EACCES: 'permission denied',
   EBUSY: 'it is in use',
-  EDQUOT: 'the disk quota is used up',
-  EEXIST: 'it is already there',
-  EIO: 'the device reports an error',
+  EDQUOT: 'disk quota exceeded',
+  EEXIST: 'it already exists',
+  EIO: 'input/output error',
   EISDIR: 'it is a directory',
-  ELOOP: 'it is a symbolic link that leads to itself',
+  ELOOP: 'too many levels of symbolic links',
   EMFILE: 'too many files are open',
   ENAMETOOLONG: 'the name is too long',
-  ENOENT: 'there is no such file or directory',
-  ENOSPC: 'no space is left',
+  ENOENT: 'no such file or directory',
+  ENOSPC: 'no space left on device',
   ENOTDIR: 'a part of the path is not a directory',
   ENOTEMPTY: 'the directory is not empty',
   ENXIO: 'it is a socket',
@@ -235,21 +227,21 @@ const reasons: Readonly<Record<string, string>> = {
   EXDEV: 'it is on another file system',
 };
 
-/** Why the operating system refused, without the path: `permission denied (EACCES)`. */
-function reasonOf(error: unknown): string {
+/** Describes an error without its path, such as `permission denied (EACCES)`. */
+function describeError(error: unknown): string {
   const code = getErrorCode(error);
   const reason = reasons[code];
   if (reason !== undefined) return `${reason} (${code})`;
   return truncate(error instanceof Error ? error.message : String(error));
 }
 
-/** What an error says; for one of the operating system with the path that it is about. */
+/** Describes an error, including the path for system errors. */
 export function getErrorMessage(error: unknown): string {
   const path = error instanceof Error && 'path' in error ? `${error.path}: ` : '';
-  return `${getErrorCode(error) in reasons ? truncate(path) : ''}${reasonOf(error)}`;
+  return `${getErrorCode(error) in reasons ? truncate(path) : ''}${describeError(error)}`;
 }
 
-/** The code of an error of the operating system, such as ENOENT; or an empty text. */
+/** Returns a code such as ENOENT, or an empty string. */
 export function getErrorCode(error: unknown): string {
   return error instanceof Error && 'code' in error ? String(error.code) : '';
 }

@@ -1,5 +1,5 @@
-// Entries -> a .tar.gz with the same bytes on every machine. zlib differs between processors and releases
-// of Node, so compression is done in JavaScript.
+// Writes reproducible .tar.gz files. Compression is done in JavaScript, because zlib's output
+// varies between processors and Node releases.
 
 import { createHash } from 'node:crypto';
 import { closeSync, openSync, writeSync } from 'node:fs';
@@ -8,12 +8,10 @@ import { gzipSync } from 'fflate';
 import { sha256 } from '../util/sha256.ts';
 import { type Entry, endOfArchive, entryBlocks } from './tar.ts';
 
-/** Bytes. Several small files are one gzip member, and gzip files may have many. */
-const member = 4 * 1024 * 1024;
+/** Small files are grouped into gzip members of about this size. */
+const gzipMemberBytes = 4 * 1024 * 1024;
 
-/** A written archive. */
 export interface Written {
-  /** Of the archive. */
   readonly sha256: string;
   readonly bytes: number;
 }
@@ -21,7 +19,7 @@ export interface Written {
 /** Compressed members by the sha256 of their blocks: every host gets the same tools. */
 export type Compressed = Map<string, Uint8Array>;
 
-/** Writes an archive to a new file. Throws what the file system throws. */
+/** Fails if the file already exists. */
 export async function writeArchive(
   file: string,
   entries: Iterable<Entry>,
@@ -45,16 +43,16 @@ export async function writeArchive(
     };
     for (const entry of entries) {
       const blocks = entryBlocks(entry);
-      if (blocks.length > member) {
-        // Tools take seconds, and a signal is heard only between two turns of the event loop.
+      if (blocks.length > gzipMemberBytes) {
+        // Yield to the event loop so that signal handlers can run.
         await nextTurn();
         flush();
-        write(remembered(blocks, known));
+        write(compressCached(blocks, known));
         continue;
       }
       waiting.push(blocks);
       size += blocks.length;
-      if (size > member) flush();
+      if (size > gzipMemberBytes) flush();
     }
     waiting.push(endOfArchive);
     size += endOfArchive.length;
@@ -65,7 +63,7 @@ export async function writeArchive(
   return { sha256: hash.digest('hex'), bytes };
 }
 
-function remembered(blocks: Buffer, known: Compressed): Uint8Array {
+function compressCached(blocks: Buffer, known: Compressed): Uint8Array {
   const key = sha256(blocks);
   const found = known.get(key) ?? compress(blocks);
   known.set(key, found);

@@ -1,4 +1,4 @@
-// A bundle in its directory -> an archive for each host, with what that host runs, and one with all of it.
+// Packs a bundle into one archive per host, plus a complete one.
 
 import { lstatSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -13,12 +13,11 @@ import { getErrorMessage } from '../io/read.ts';
 import { compareText } from '../util/characters.ts';
 import { sha256 } from '../util/sha256.ts';
 import { type Compressed, type Written, writeArchive } from './archive.ts';
-import { checkIntegrity, type IntegrityInput } from './integrity.ts';
-import { type ScannedFile, scanDirectory } from './scan.ts';
+import { type CheckedBundle, checkIntegrity } from './integrity.ts';
+import { type BundleScan, scanDirectory } from './scan.ts';
 import { signManifest } from './sign.ts';
 import type { Entry } from './tar.ts';
 
-/** What is asked for. */
 export interface PackRequest {
   /** Null: next to the bundle, with `-packed` after its name. */
   readonly out: string | null;
@@ -27,7 +26,6 @@ export interface PackRequest {
   readonly progress: (doing: string) => void;
 }
 
-/** One archive in its place. */
 interface Packed extends Written {
   readonly file: string;
   /** Null: it is for all hosts. */
@@ -36,13 +34,13 @@ interface Packed extends Written {
   readonly state: 'written' | 'unchanged';
 }
 
-/** What became of it. `exit`: 0 yes, 1 no, 2 could not. */
+/** `exit` is 0 on success, 1 if problems were found and 2 if the command could not run. */
 export interface PackOutcome {
   readonly exit: 0 | 1 | 2;
   readonly diagnostics: readonly Diagnostic[];
   readonly result: {
     readonly directory: string;
-    /** The folder in the archives. Bundles that differ never mix on a host. */
+    /** The top-level directory. It includes the digest, so different bundles never mix on a host. */
     readonly folder: string;
     readonly manifest: string;
     readonly signed: boolean;
@@ -50,12 +48,12 @@ export interface PackOutcome {
   } | null;
 }
 
-/** Packs a bundle that is complete and unchanged. An archive is never overwritten with other bytes. */
+/** Packs a complete, verified bundle. Never overwrites a different archive. */
 export async function packBundle(directory: string, request: PackRequest): Promise<PackOutcome> {
   request.progress('Checking the bundle');
-  let seen: ScannedFile;
+  let scan: BundleScan;
   try {
-    seen = scanDirectory(directory);
+    scan = scanDirectory(directory);
   } catch (error) {
     const what = `${directory} cannot be read: ${getErrorMessage(error)}`;
     return failed(2, [problem('BUN035', directory, what)]);
@@ -65,16 +63,16 @@ export async function packBundle(directory: string, request: PackRequest): Promi
   if (around !== null) {
     return failed(2, [problem('BUN044', out, `${out} is in the bundle ${around}`)]);
   }
-  const { judged, diagnostics: found } = checkIntegrity(directory, seen);
-  if (judged === null) return failed(2, found);
-  // An archive has the right modes, also if the directory is on a file system without any.
+  const { bundle, diagnostics: found } = checkIntegrity(directory, scan);
+  if (bundle === null) return failed(2, found);
+  // Modes are set while packing, so wrong ones on disk do not matter.
   const diagnostics = found.filter(({ code }) => code !== 'BUN034');
-  const partial = judged.absent.map((host) =>
-    problem('BUN036', directory, `the scripts of ${host} are not there`),
+  const partial = bundle.absent.map((host) =>
+    problem('BUN036', directory, `the scripts for ${host} are missing`),
   );
   if (diagnostics.length + partial.length > 0) return failed(1, [...diagnostics, ...partial]);
-  const manifest = seen.texts.get(manifestName) ?? '';
-  let signature = seen.texts.get(signatureName) ?? null;
+  const manifest = scan.texts.get(manifestName) ?? '';
+  let signature = scan.texts.get(signatureName) ?? null;
   if (request.key !== null) {
     const signed = signManifest(manifest, request.key);
     if (typeof signed === 'string') {
@@ -90,7 +88,7 @@ export async function packBundle(directory: string, request: PackRequest): Promi
       : [{ path: signatureName, mode: 0o644, bytes: Buffer.from(signature) }]),
   ];
   try {
-    return await write({ directory, out, judged, seen, added }, request.progress);
+    return await write({ directory, out, bundle, scan, added }, request.progress);
   } catch (error) {
     const what = `the archives cannot be written: ${getErrorMessage(error)}`;
     return failed(2, [problem('BUN038', out, what)]);
@@ -100,20 +98,20 @@ export async function packBundle(directory: string, request: PackRequest): Promi
 interface Packing {
   readonly directory: string;
   readonly out: string;
-  readonly judged: IntegrityInput;
-  readonly seen: ScannedFile;
+  readonly bundle: CheckedBundle;
+  readonly scan: BundleScan;
   /** Entries that SHA256SUMS does not list. */
   readonly added: readonly Entry[];
 }
 
-/** All archives are made next to their places first: either all of them take their places, or none. */
+/** Stages all archives before publishing any of them. */
 async function write(
-  { directory, out, judged, seen, added }: Packing,
+  { directory, out, bundle, scan, added }: Packing,
   progress: PackRequest['progress'],
 ): Promise<PackOutcome> {
-  const { cluster, manifest, hosts, scripts, paths } = judged;
+  const { cluster, manifest, hosts, scripts, paths } = bundle;
   const folder = `${cluster}-${manifest.slice(0, 12)}`;
-  // In the directory and not next to it, which may be a mount point such as a USB stick.
+  // Stage inside the output directory, which may be a mount point such as a USB stick.
   const work = openStagingArea(resolve(out, 'archives'));
   const known: Compressed = new Map();
   try {
@@ -123,7 +121,7 @@ async function write(
       const name = `${cluster}-${host ?? nameForAll(hosts)}.tar.gz`;
       progress(`Packing ${name}`);
       const wanted = paths.filter((path) => host === null || (scripts.get(path) ?? host) === host);
-      const entries = entriesOf(directory, folder, wanted, seen, added);
+      const entries = entriesOf(directory, folder, wanted, scan, added);
       const from = join(work.fresh, name);
       const written = await writeArchive(from, entries, known);
       const file = join(out, name);
@@ -132,7 +130,7 @@ async function write(
     }
     const conflicts = archives
       .filter(({ state, file }) => state === 'written' && exists(file))
-      .map(({ file }) => problem('BUN037', file, `${file} is there, with other bytes`));
+      .map(({ file }) => problem('BUN037', file, `${file} already exists with different contents`));
     if (conflicts.length > 0) return failed(2, conflicts);
     mkdirSync(out, { recursive: true });
     for (const { state, from, file } of archives) {
@@ -157,12 +155,12 @@ function isSame(file: string, { bytes, sha256: sum }: Written): boolean {
   return isFile(file) && lstatSync(file).size === bytes && sha256(readFileSync(file)) === sum;
 }
 
-/** The files in the order of their paths, each as it was checked. Throws if one was changed since. */
+/** Yields the files in path order. Throws if one changed after verification. */
 function* entriesOf(
   directory: string,
   folder: string,
   paths: readonly string[],
-  seen: ScannedFile,
+  scan: BundleScan,
   added: readonly Entry[],
 ): Generator<Entry> {
   const others = new Map(added.map((entry) => [entry.path, entry]));
@@ -173,8 +171,8 @@ function* entriesOf(
       continue;
     }
     const bytes = readFileSync(join(directory, path));
-    if (sha256(bytes) !== seen.files.get(path)?.sha256) {
-      throw new Error(`${path} was changed in the meantime`);
+    if (sha256(bytes) !== scan.files.get(path)?.sha256) {
+      throw new Error(`${path} changed while it was being packed`);
     }
     yield { path: `${folder}/${path}`, mode: isExecutable(path) ? 0o755 : 0o644, bytes };
   }
@@ -183,24 +181,24 @@ function* entriesOf(
 const problem = createDiagnosticFactory({
   BUN035: [
     'Only regular files with plain names can be part of a bundle.',
-    'Give a directory that "plan compile" wrote.',
+    'Specify a directory from "plan compile".',
   ],
   BUN036: [
     'Archives are made from the complete bundle, for every host.',
     'Pack the directory that "plan compile" wrote, not one that was unpacked from a host archive.',
   ],
   BUN037: [
-    'An archive that is in use somewhere is never overwritten.',
+    'Existing archives may be in use, so they are never overwritten.',
     'Move it, or pack to another directory with --out.',
   ],
-  BUN038: ['No archive has taken its place.', 'Fix the reported error, or name another --out.'],
+  BUN038: ['No archive was written.', 'Fix the error above, or choose a different directory.'],
   BUN044: [
-    'The archives would become files of the bundle that nobody has reviewed.',
-    'Name a directory outside of the bundle.',
+    'The bundle would no longer pass verification.',
+    'Pass a directory outside the bundle to --out.',
   ],
   BUN040: [
-    'An archive was asked for with a signature.',
-    'Name the file of a private key that ssh-keygen can use, or pack without --sign.',
+    'A signature was requested with --sign.',
+    'Specify a private key that ssh-keygen can use, or omit --sign.',
   ],
 });
 

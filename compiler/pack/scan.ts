@@ -1,37 +1,34 @@
-// A bundle in a directory or an archive -> what is there: paths, sums, modes and the few texts that matter.
+// Collects paths, checksums and modes from a bundle directory or archive.
 
 import { createHash, type Hash } from 'node:crypto';
 import { createReadStream, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { createGunzip } from 'node:zlib';
 import { manifestName, signatureName } from '../bundle/bundle.ts';
-import { walk } from '../bundle/tree.ts';
+import { listFiles } from '../bundle/tree.ts';
 import { getErrorCode, readRegularFile } from '../io/read.ts';
-import { BadArchive, isSafe, limits, tarReader } from './tar.ts';
+import { BadArchive, createTarReader, isSafePath, limits } from './tar.ts';
 
-/** One file that is there. */
-interface SeenFile {
+interface ScannedFile {
   readonly sha256: string;
   readonly mode: number;
 }
 
-/** A bundle, or a part of one, as it is. */
-export interface ScannedFile {
-  readonly files: ReadonlyMap<string, SeenFile>;
+export interface BundleScan {
+  readonly files: ReadonlyMap<string, ScannedFile>;
   /** SHA256SUMS, its signature and each plan.json, by path. */
   readonly texts: ReadonlyMap<string, string>;
 }
 
-/** Bytes: texts that are kept are not larger. */
+/** The size limit for files whose text is kept in memory. */
 const largestText = 256 * 1024 * 1024;
 
 function isKept(path: string): boolean {
   return path === manifestName || path === signatureName || /^(?:[^/]+\/)?plan\.json$/u.test(path);
 }
 
-/** Takes files one after another. */
 function collector() {
-  const files = new Map<string, SeenFile>();
+  const files = new Map<string, ScannedFile>();
   const texts = new Map<string, string>();
   let open: { path: string; mode: number; hash: Hash; kept: Buffer[] | null; size: number } | null =
     null;
@@ -55,46 +52,38 @@ function collector() {
       if (open.size > largestText) throw new BadArchive(`${open.path} is too large`);
       open.kept.push(Buffer.from(part));
     },
-    seen(): ScannedFile {
+    scan(): BundleScan {
       close();
       return { files, texts };
     },
   };
 }
 
-/**
- * What is in a directory. Links are not followed.
- *
- * @throws BadArchive for what cannot be read, or be part of a bundle; and what the file system throws.
- */
-export function scanDirectory(directory: string): ScannedFile {
+/** Does not follow links. Throws BadArchive for files that cannot be part of a bundle. */
+export function scanDirectory(directory: string): BundleScan {
   const collect = collector();
-  // Someone's home directory is not read to the end to find that out.
-  if (!readdirSync(directory).includes(manifestName)) return collect.seen();
-  for (const path of walk(directory)) {
-    if (!isSafe(path)) throw new BadArchive(`the name ${JSON.stringify(path)} is not accepted`);
+  // Return early rather than hash an unrelated tree, such as a home directory.
+  if (!readdirSync(directory).includes(manifestName)) return collect.scan();
+  for (const path of listFiles(directory)) {
+    if (!isSafePath(path)) throw new BadArchive(`the name ${JSON.stringify(path)} is not accepted`);
     const read = readRegularFile(join(directory, path), limits.file);
     if (typeof read === 'string') throw new BadArchive(`${path}: ${read}`);
     collect.begin(path, read.mode);
     collect.data(read.bytes);
   }
-  return collect.seen();
+  return collect.scan();
 }
 
-/**
- * What is in an archive, below the one folder that all of its files are in. Nothing is written.
- *
- * @throws BadArchive if it is not an archive of a bundle; and what the file system throws.
- */
-export async function scanArchive(file: string): Promise<ScannedFile> {
+/** Streams an archive without unpacking it. Throws BadArchive if it is not a packed bundle. */
+export async function scanArchive(file: string): Promise<BundleScan> {
   const collect = collector();
   let folder: string | null = null;
-  const reader = tarReader({
+  const reader = createTarReader({
     begin: ({ path, mode }) => {
       const [top = '', ...rest] = path.split('/');
       folder ??= top;
       if (rest.length === 0 || top !== folder) {
-        throw new BadArchive(`${path} is not in the one folder of the archive`);
+        throw new BadArchive(`${path} is outside the archive's top-level directory`);
       }
       collect.begin(rest.join('/'), mode);
     },
@@ -113,5 +102,5 @@ export async function scanArchive(file: string): Promise<ScannedFile> {
     source.destroy();
     gunzip.destroy();
   }
-  return collect.seen();
+  return collect.scan();
 }

@@ -1,4 +1,4 @@
-// SHA256SUMS -> its signature by ssh-keygen, and whether a signature is valid.
+// Signs and verifies SHA256SUMS with ssh-keygen.
 
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -6,25 +6,25 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { manifestName, signatureName } from '../bundle/bundle.ts';
 
-/** What a signature is for: a signature of a bundle is valid for nothing else. */
+/** Prevents the signature from being reused for any other purpose. */
 const namespace = 'plan-bundle';
 
-/** The text of a signature, or why there is none. ssh-keygen asks for a passphrase on the terminal. */
+/** Returns the signature or an error message. ssh-keygen may prompt for a passphrase. */
 export function signManifest(manifest: string, key: string): { readonly text: string } | string {
   return inFolder((folder) => {
     const file = join(folder, manifestName);
     writeFileSync(file, manifest);
     const ran = keygen(['-Y', 'sign', '-n', namespace, '-f', key, file], null);
-    if (!ran.ok) return ran.said;
+    if (!ran.ok) return ran.message;
     return { text: readFileSync(join(folder, signatureName), 'utf8') };
   });
 }
 
-/** What ssh-keygen says about a signature. `ran`: false if it could not be asked. */
+/** `ran` is false if ssh-keygen could not be started. */
 export interface SignatureAnswer {
   readonly valid: boolean;
   readonly ran: boolean;
-  readonly said: string;
+  readonly message: string;
 }
 
 /** Whether a signature of SHA256SUMS is valid, and by that identity. */
@@ -38,11 +38,11 @@ export function checkSignature(
     writeFileSync(file, signature);
     const names = ['-f', allowed, '-I', identity, '-n', namespace, '-s', file];
     const ran = keygen(['-Y', 'verify', ...names], manifest);
-    return { valid: ran.ok, ran: ran.started, said: ran.said };
+    return { valid: ran.ok, ran: ran.started, message: ran.message };
   });
 }
 
-/** `input` null: a person may be asked. */
+/** With null input, stdin is inherited for the passphrase prompt. */
 function keygen(argv: readonly string[], input: string | null) {
   const ran = spawnSync('ssh-keygen', argv, {
     encoding: 'utf8',
@@ -55,7 +55,7 @@ function keygen(argv: readonly string[], input: string | null) {
   return {
     ok: ran.status === 0,
     started: ran.error === undefined,
-    said: ran.error === undefined ? words : `ssh-keygen cannot be run: ${ran.error.message}`,
+    message: ran.error === undefined ? words : `ssh-keygen cannot be run: ${ran.error.message}`,
   };
 }
 

@@ -1,5 +1,4 @@
-// Files -> the blocks of a tar archive, and back. The format is that of POSIX (pax), and only what we
-// write is read: regular files. The same files give the same bytes on every machine.
+// A reproducible pax writer, and a strict reader that accepts only what the writer produces.
 
 /** An entry of an archive. `mode` is octal, such as 0o755. */
 export interface Entry {
@@ -11,7 +10,7 @@ export interface Entry {
 const block = 512;
 /** Two empty blocks end an archive. */
 export const endOfArchive = Buffer.alloc(2 * block);
-/** Seconds: 1 January 1980. Nothing in a bundle has a time, and tar warns about earlier ones. */
+/** A fixed mtime of 1 January 1980. tar warns about earlier dates. */
 const time = 315_532_800;
 
 /** The blocks of one file. A long path has a pax header before them. */
@@ -54,17 +53,17 @@ function header(name: Uint8Array, mode: number, size: number, type: '0' | 'x'): 
   head.write('ustar\x0000', 257, 'latin1');
   octal(0, 329, 8);
   octal(0, 337, 8);
-  octal(sumOf(head), 148, 7);
+  octal(headerChecksum(head), 148, 7);
   head.write(' ', 155, 'latin1');
   return head;
 }
 
 /** The sum of the bytes of a header, its own field counted as spaces. */
-function sumOf(head: Uint8Array): number {
+function headerChecksum(head: Uint8Array): number {
   return head.reduce((sum, byte, at) => sum + (at >= 148 && at < 156 ? 32 : byte), 0);
 }
 
-/** What is read of an archive: an entry begins, and then its bytes in parts. */
+/** Callbacks for the start of each entry and for each chunk of its data. */
 export interface Reader {
   readonly begin: (entry: {
     readonly path: string;
@@ -74,7 +73,7 @@ export interface Reader {
   readonly data: (part: Uint8Array) => void;
 }
 
-/** What an archive may hold at most. Bundles of 1,000 hosts are far below. */
+/** Far above the size of a bundle for 1,000 hosts. */
 export const limits = {
   entries: 200_000,
   /** Bytes of one file, and of all files. */
@@ -84,16 +83,14 @@ export const limits = {
   path: 2048,
 } as const;
 
-/** An archive that is not read any further. The message says why. */
+/** A malformed or unsafe archive. */
 export class BadArchive extends Error {}
 
 /**
- * Reads an archive part by part. Nothing is written anywhere.
- *
- * @throws BadArchive for a link, a special file, a path that leaves the archive or is there twice, a
- *   damaged header, or more than {@link limits}.
+ * Creates a streaming reader. It throws BadArchive for links, special files, unsafe or duplicate
+ * paths, corrupt headers and input beyond {@link limits}.
  */
-export function tarReader(reader: Reader) {
+export function createTarReader(reader: Reader) {
   let waiting: Buffer = Buffer.alloc(0);
   let left = 0;
   let skip = 0;
@@ -112,7 +109,7 @@ export function tarReader(reader: Reader) {
       if (!/^[0-7]+$/u.test(text)) throw new BadArchive('a header is damaged');
       return Number.parseInt(text, 8);
     };
-    if (field(148, 8) !== sumOf(head)) throw new BadArchive('the sum of a header is wrong');
+    if (field(148, 8) !== headerChecksum(head)) throw new BadArchive('a header checksum is wrong');
     if (head.subarray(257, 262).toString('latin1') !== 'ustar' || head[345] !== 0) {
       throw new BadArchive('it is not in the format that plan writes');
     }
@@ -129,8 +126,8 @@ export function tarReader(reader: Reader) {
     const path = named ?? own.subarray(0, end < 0 ? 100 : end).toString('utf8');
     named = null;
     if (type !== '0') throw new BadArchive(`${JSON.stringify(path)} is not a regular file`);
-    if (!isSafe(path)) throw new BadArchive(`the path ${JSON.stringify(path)} is not accepted`);
-    if (seen.has(path)) throw new BadArchive(`${path} is there twice`);
+    if (!isSafePath(path)) throw new BadArchive(`the path ${JSON.stringify(path)} is not accepted`);
+    if (seen.has(path)) throw new BadArchive(`${path} appears twice`);
     seen.add(path);
     // As root, tar gives a file the mode and the owner that the archive states.
     const mode = field(100, 8);
@@ -138,7 +135,7 @@ export function tarReader(reader: Reader) {
       throw new BadArchive(`${path} has the mode ${mode.toString(8)}, not 644 or 755`);
     }
     if (field(108, 8) + field(116, 8) > 0 || head.subarray(265, 329).some((byte) => byte !== 0)) {
-      throw new BadArchive(`${path} would belong to another user than root`);
+      throw new BadArchive(`${path} is not owned by root`);
     }
     total += size;
     if (seen.size > limits.entries || size > limits.file || total > limits.all) {
@@ -177,7 +174,7 @@ export function tarReader(reader: Reader) {
         } else if (skip > 0) {
           if (waiting.length < skip) return;
           if (waiting.subarray(0, skip).some((byte) => byte !== 0)) {
-            throw new BadArchive('there are bytes between its files');
+            throw new BadArchive('it has unexpected data between files');
           }
           waiting = waiting.subarray(skip);
           skip = 0;
@@ -186,7 +183,7 @@ export function tarReader(reader: Reader) {
           const head = waiting.subarray(0, block);
           waiting = waiting.subarray(block);
           if (head.some((byte) => byte !== 0)) {
-            if (ended) throw new BadArchive('there is something after its end');
+            if (ended) throw new BadArchive('it has trailing data');
             open(head);
           } else {
             ended = true;
@@ -197,14 +194,14 @@ export function tarReader(reader: Reader) {
     /** Call it after the last part. */
     end(): void {
       if (left > 0 || skip > 0 || waiting.length > 0 || !ended || named !== null || pax !== null) {
-        throw new BadArchive('it is cut off');
+        throw new BadArchive('it is truncated');
       }
     },
   };
 }
 
-/** Whether a path stays inside, and can be printed. */
-export function isSafe(path: string): boolean {
+/** Whether the path is printable and cannot escape the archive. */
+export function isSafePath(path: string): boolean {
   return (
     Buffer.byteLength(path) <= limits.path &&
     !/[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}\\\ufffd]/u.test(path) &&

@@ -1,30 +1,29 @@
-// A directory or an archive -> whether it is a bundle as compiled, and each difference.
+// Verifies the checksums, digest and signature of a bundle directory or archive.
 
 import { lstatSync } from 'node:fs';
 import { manifestName, signatureName } from '../bundle/bundle.ts';
 import type { HostId } from '../cluster/hosts.ts';
 import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { getErrorMessage } from '../io/read.ts';
-import { checkIntegrity, type IntegrityInput } from './integrity.ts';
-import { type ScannedFile, scanArchive, scanDirectory } from './scan.ts';
+import { type CheckedBundle, checkIntegrity } from './integrity.ts';
+import { type BundleScan, scanArchive, scanDirectory } from './scan.ts';
 import { checkSignature } from './sign.ts';
 
-/** What it must have besides. */
 export interface VerifyRequest {
-  /** The sha256 of SHA256SUMS, such as from paper, or null. */
+  /** The expected SHA-256 of SHA256SUMS. */
   readonly digest: string | null;
   /** Who may have signed it: a file of allowed signers and one of its identities; or null. */
   readonly signer: { readonly allowed: string; readonly identity: string } | null;
 }
 
-/** What became of it. `exit`: 0 as stated, 1 it differs, 2 could not. */
+/** `exit` is 0 on success, 1 if problems were found and 2 if the command could not run. */
 export interface Verified {
   readonly exit: 0 | 1 | 2;
   readonly diagnostics: readonly Diagnostic[];
   readonly result: {
     readonly manifest: string;
     readonly files: number;
-    /** The hosts whose scripts are there, and those whose scripts were not packed. */
+    /** The hosts whose scripts are included, and those whose scripts are omitted. */
     readonly hosts: readonly HostId[];
     readonly absent: readonly HostId[];
     readonly digest: 'as given' | 'not given';
@@ -34,24 +33,24 @@ export interface Verified {
 
 /** Recomputes every sum. Reads an archive without unpacking it. */
 export async function verifyBundle(target: string, request: VerifyRequest): Promise<Verified> {
-  let seen: ScannedFile;
+  let scan: BundleScan;
   try {
     const isFolder = lstatSync(target).isDirectory();
-    seen = isFolder ? scanDirectory(target) : await scanArchive(target);
+    scan = isFolder ? scanDirectory(target) : await scanArchive(target);
   } catch (error) {
     const what = `${target} cannot be read as a bundle: ${getErrorMessage(error)}`;
     return { exit: 2, diagnostics: [problem('BUN039', target, what)], result: null };
   }
-  const { judged, diagnostics } = checkIntegrity(target, seen);
-  if (judged === null) return { exit: 2, diagnostics, result: null };
-  const signature = signatureProblems(target, seen, request);
+  const { bundle, diagnostics } = checkIntegrity(target, scan);
+  if (bundle === null) return { exit: 2, diagnostics, result: null };
+  const signature = signatureProblems(target, scan, request);
   if (signature.some(({ code }) => code === 'BUN043')) {
     return { exit: 2, diagnostics: signature, result: null };
   }
-  const found = [...digestProblems(target, judged, request), ...signature, ...diagnostics];
+  const found = [...digestProblems(target, bundle, request), ...signature, ...diagnostics];
   if (found.length > 0) return { exit: 1, diagnostics: found, result: null };
-  const { manifest, paths, present, absent } = judged;
-  const signed = seen.texts.has(signatureName);
+  const { manifest, paths, present, absent } = bundle;
+  const signed = scan.texts.has(signatureName);
   return {
     exit: 0,
     diagnostics: [],
@@ -68,7 +67,7 @@ export async function verifyBundle(target: string, request: VerifyRequest): Prom
 
 function digestProblems(
   target: string,
-  { manifest }: IntegrityInput,
+  { manifest }: CheckedBundle,
   { digest }: VerifyRequest,
 ): readonly Diagnostic[] {
   if (digest === null || digest === manifest) return [];
@@ -78,7 +77,7 @@ function digestProblems(
 
 function signatureProblems(
   target: string,
-  { texts }: ScannedFile,
+  { texts }: BundleScan,
   { signer }: VerifyRequest,
 ): readonly Diagnostic[] {
   if (signer === null) return [];
@@ -86,21 +85,21 @@ function signatureProblems(
   if (signature === undefined) return [problem('BUN042', target, 'it has no signature')];
   const answer = checkSignature(texts.get(manifestName) ?? '', signature, signer);
   if (answer.valid) return [];
-  const what = `the signature is not valid for ${signer.identity}: ${answer.said}`;
-  return [problem(answer.ran ? 'BUN042' : 'BUN043', target, answer.ran ? what : answer.said)];
+  const what = `the signature is not valid for ${signer.identity}: ${answer.message}`;
+  return [problem(answer.ran ? 'BUN042' : 'BUN043', target, answer.ran ? what : answer.message)];
 }
 
 const problem = createDiagnosticFactory({
   BUN039: [
-    'Only what can be read, and unpacked without harm, can be verified.',
-    'Give a directory that "plan compile" wrote, or an archive that "plan pack" wrote.',
+    'Only bundles that are readable and safe to unpack can be verified.',
+    'Specify a directory from "plan compile" or an archive from "plan pack".',
   ],
   BUN041: [
-    'It is another bundle than the one whose digest was written down, or it was changed.',
+    'This is a different bundle from the reviewed one, or it has been modified.',
     'Do not use it. Copy the reviewed bundle again.',
   ],
   BUN042: [
-    'Nothing shows that the bundle is from the person who signs bundles.',
+    'The origin of the bundle cannot be confirmed.',
     'Do not use it. Ask for the signed bundle again, or correct the file of allowed signers.',
   ],
   BUN043: [

@@ -1,4 +1,4 @@
-// Evidence and an inventory -> which host to recover on, and its bundle.
+// Chooses the recovery host from triage reports and optionally compiles its bundle.
 
 import { applyEdits, modify } from 'jsonc-parser';
 import type { Checks } from '../check/check.ts';
@@ -10,7 +10,6 @@ import type { Inventory } from '../inventory/schema.ts';
 import { readInput } from '../io/read.ts';
 import { type CompileRequest, type CompileResult, compileText } from './compile.ts';
 
-/** What is chosen from. */
 export interface ChooseRequest extends CompileRequest {
   /** Ids of hosts whose data cannot be read. */
   readonly without: readonly string[];
@@ -18,7 +17,6 @@ export interface ChooseRequest extends CompileRequest {
   readonly now: number;
 }
 
-/** What became of it. */
 export interface Choice {
   readonly exit: 0 | 1 | 2;
   readonly diagnostics: readonly Diagnostic[];
@@ -85,8 +83,8 @@ function problems(
   const contradictions = comparison.problems.map((what) =>
     createDiagnostic('EVD001', at, {
       what,
-      why: 'A host that is not compared may hold more, and the difference would be lost.',
-      remedy: 'Do what the message says, and run plan choose again with all files.',
+      why: 'A host missing from the comparison may have newer writes, which would be lost.',
+      remedy: 'Resolve the problem, then rerun plan choose with all reports.',
     }),
   );
   if (contradictions.length > 0) return contradictions;
@@ -100,23 +98,23 @@ function problems(
     createDiagnostic('EVD002', file, {
       what:
         strange === undefined
-          ? `the inventory has no server host ${comparison.host}, which holds the most`
-          : `the evidence is of cluster ${strange}, the inventory of cluster ${inventory.cluster}`,
-      why: 'A bundle for another cluster would be of no use.',
-      remedy: 'Name the inventory from which the bundle with triage.sh was compiled.',
+          ? `${comparison.host} has the highest revision but is not a server host in the inventory`
+          : `the reports are from cluster ${strange}, but the inventory describes ${inventory.cluster}`,
+      why: 'The bundle would not match the cluster.',
+      remedy: 'Use the inventory that triage.sh was compiled from.',
     }),
   ];
 }
 
 function overruled(file: string, named: string, host: string): Diagnostic {
   return createDiagnostic('EVD003', file, {
-    what: `the inventory names the recovery host ${named}, and ${host} holds more`,
-    why: `A recovery on ${named} would lose what only ${host} holds.`,
+    what: `recovery.host is ${named}, but the comparison recommends ${host}`,
+    why: `Recovering on ${named} would lose any writes that only ${host} has.`,
     remedy: `The bundle is for ${host}. If ${named} must be used, run plan compile instead.`,
   });
 }
 
-/** The inventory with the choice in it, otherwise as it was written. */
+/** Writes the choice into the inventory, preserving comments and formatting. */
 function withChoice(text: string, { host, because, snapshot }: Comparison): string {
   const values: readonly (readonly [readonly string[], unknown])[] = [
     [['recovery', 'host'], host],

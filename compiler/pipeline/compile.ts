@@ -1,4 +1,4 @@
-// The pipeline: an inventory or a plan -> a bundle in its directory, or the problems.
+// The compile pipeline, from an inventory or plan to a bundle on disk.
 
 import { dirname, join } from 'node:path';
 import { emitBundle, emitPlanBundle, withTools } from '../bundle/bundle.ts';
@@ -8,7 +8,7 @@ import {
   type Destination,
   deliverBundle,
 } from '../bundle/deliver.ts';
-import { optionsOf } from '../bundle/detect.ts';
+import { inferCompileOptions } from '../bundle/detect.ts';
 import { exists } from '../bundle/tree.ts';
 import type { Checks } from '../check/check.ts';
 import { assessQuorum, listRecoveryCandidates } from '../cluster/quorum.ts';
@@ -28,20 +28,19 @@ import type { Plan } from '../plan/ir.ts';
 import {
   asPlanned,
   type FoundTool,
+  findPlannedTools,
   inspectTools,
-  plannedTools,
   toolFiles,
 } from '../tools/inspect.ts';
 
-/** What became of it. `exit`: 0 yes, 1 no, 2 could not. */
+/** `exit` is 0 on success, 1 if problems were found and 2 if the command could not run. */
 export interface CompileResult {
   readonly exit: 0 | 1 | 2;
   readonly diagnostics: readonly Diagnostic[];
-  /** The texts that diagnostics have positions in, by the name of the file. */
+  /** Source text by file name, for excerpts. */
   readonly sources?: ReadonlyMap<string, string>;
   /** What differs as a unified diff, if it was asked for. */
   readonly diff?: string;
-  /** The bundle in its place, as machines read it. */
   readonly result:
     | (DeliveredBundle & {
         readonly plans: readonly PlanSummary[];
@@ -53,7 +52,6 @@ export interface CompileResult {
 
 type ToolSummary = Pick<FoundTool, 'name' | 'architecture' | 'version' | 'sha256' | 'ran'>;
 
-/** One plan of the bundle. */
 interface PlanSummary {
   readonly name: string;
   readonly recoveryHost: string;
@@ -62,9 +60,8 @@ interface PlanSummary {
   readonly first: string;
 }
 
-/** What is compiled besides the inventory. */
 export interface CompileRequest {
-  /** The ids of `--lost`. To compare with a bundle, neither these nor the tools need be repeated. */
+  /** The ids from `--lost`. With --check they default to those of the existing bundle. */
   readonly lost: readonly string[];
   /** Warnings count as errors. */
   readonly strict: boolean;
@@ -74,7 +71,6 @@ export interface CompileRequest {
   readonly tools?: string | null;
 }
 
-/** Inventory -> bundle. */
 export async function compileFile(
   file: string,
   request: CompileRequest,
@@ -85,7 +81,7 @@ export async function compileFile(
   return compileText(text, inputName(file), request, checks);
 }
 
-/** The text of an inventory -> bundle. `file` names it in diagnostics. */
+/** `file` is the name used in diagnostics. */
 export async function compileText(
   text: string,
   file: string,
@@ -93,20 +89,20 @@ export async function compileText(
   checks: Checks,
 ): Promise<CompileResult> {
   const sources = new Map([[file, text]]);
-  const own = destination?.compareOnly ? optionsOf(destination.directory) : null;
+  const own = destination?.compareOnly ? inferCompileOptions(destination.directory) : null;
   const lost = own !== null && given.length === 0 ? own.lost : given;
   const parsed = parseInventory(text, file, lost);
   const warnings = strict ? promoteWarnings(parsed.diagnostics) : parsed.diagnostics;
   if (!parsed.ok || hasErrors(warnings)) return { ...failed(1, warnings), sources };
-  const hopeless = await hopelessChecks(checks);
-  if (hopeless !== null) return failed(2, [hopeless]);
+  const lintProblem = await checkLintOptions(checks);
+  if (lintProblem !== null) return failed(2, [lintProblem]);
   const place = destination ?? {
     directory: join(dirname(file), parsed.inventory.cluster),
     compareOnly: false,
   };
   if (tools !== null) checks.progress('Checking the tools');
   const inspected =
-    tools === null ? plannedTools(place.directory, own?.tools ?? []) : inspectTools(tools);
+    tools === null ? findPlannedTools(place.directory, own?.tools ?? []) : inspectTools(tools);
   const found = [
     ...warnings,
     ...(strict ? promoteWarnings(inspected.diagnostics) : inspected.diagnostics),
@@ -122,7 +118,7 @@ export async function compileText(
   return { ...outcome(plans, found, delivery, inspected.tools), sources };
 }
 
-/** plan.json of a bundle -> the same bundle. */
+/** Regenerates a bundle from its plan.json. */
 export async function emitFromPlan(
   file: string,
   destination: Destination,
@@ -130,9 +126,9 @@ export async function emitFromPlan(
 ): Promise<CompileResult> {
   const read = await readPlanFile(file);
   if (!read.ok) return read.outcome;
-  const hopeless = await hopelessChecks(checks);
-  if (hopeless !== null) return failed(2, [hopeless]);
-  // Next to the plan lies the inventory of its bundle.
+  const lintProblem = await checkLintOptions(checks);
+  if (lintProblem !== null) return failed(2, [lintProblem]);
+  // Carry over the inventory if it is next to the plan.
   const next = join(dirname(file), 'inventory.json');
   const inventory = exists(next) ? await readInput(next) : null;
   if (inventory !== null && typeof inventory !== 'string') return failed(2, [inventory]);
@@ -140,7 +136,7 @@ export async function emitFromPlan(
   if (inventory !== null && !isCompiledFrom(read.plan, inventory, next)) {
     return failed(1, [foreignInventory(next, file)]);
   }
-  const { tools, diagnostics } = plannedTools(dirname(file), read.plan.tools ?? []);
+  const { tools, diagnostics } = findPlannedTools(dirname(file), read.plan.tools ?? []);
   if (hasErrors(diagnostics)) return failed(2, diagnostics);
   checks.progress('Writing the bundle');
   const files = withTools(emitPlanBundle(read.plan, inventory, loadTemplates()), toolFiles(tools));
@@ -149,19 +145,18 @@ export async function emitFromPlan(
 
 function foreignInventory(file: string, plan: string): Diagnostic {
   return createDiagnostic('PLAN008', file, {
-    what: `this inventory is not the one from which ${plan} was compiled`,
-    why: 'The bundle would hold an inventory that its scripts do not follow.',
+    what: `${plan} was not compiled from this inventory`,
+    why: "The bundle's inventory would not match its scripts.",
     remedy: 'Copy both files from one bundle, or compile the inventory: plan compile.',
   });
 }
 
-/** Why the checks cannot succeed; the checks are loaded only if they are wanted. */
-async function hopelessChecks(checks: Checks): Promise<Diagnostic | null> {
+/** Fails early on an unusable --shellcheck. */
+async function checkLintOptions(checks: Checks): Promise<Diagnostic | null> {
   if (!checks.enabled || checks.shellcheck === null) return null;
-  return (await import('../check/check.ts')).hopeless(checks.shellcheck);
+  return (await import('../check/check.ts')).checkShellcheckOption(checks.shellcheck);
 }
 
-/** The plan in a file, or why there is none. */
 export async function readPlanFile(
   file: string,
 ): Promise<
@@ -189,12 +184,13 @@ function outcome(
   found: readonly FoundTool[],
 ): CompileResult {
   const tools = found.map(({ file, ...tool }) => tool);
-  const result = delivered === null ? null : { ...delivered, plans: plans.map(summaryOf), tools };
+  const result =
+    delivered === null ? null : { ...delivered, plans: plans.map(summarizePlan), tools };
   const shown = diff === undefined ? {} : { diff };
   return { exit, diagnostics: [...warnings, ...diagnostics], result, ...shown };
 }
 
-function summaryOf(plan: Plan): PlanSummary {
+function summarizePlan(plan: Plan): PlanSummary {
   return {
     name: plan.name,
     recoveryHost: plan.recovery.host,

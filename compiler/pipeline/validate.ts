@@ -1,4 +1,4 @@
-// An inventory -> what can be said about it without a plan: whether it is valid, and its quorum.
+// Inventory checks that need no plan: validity and quorum.
 
 import { assessQuorum, chooseRecoveryHost, type Quorum } from '../cluster/quorum.ts';
 import type { Code } from '../diagnostics/codes.ts';
@@ -7,7 +7,7 @@ import { parseInventory } from '../inventory/parse.ts';
 import type { Inventory } from '../inventory/schema.ts';
 import { inputName, readInput } from '../io/read.ts';
 
-/** What was found. `exit`: 0 valid, 1 problems, 2 could not read it. */
+/** `exit` is 0 on success, 1 if problems were found and 2 if the command could not run. */
 export interface Inspection<Result> {
   readonly exit: 0 | 1 | 2;
   readonly diagnostics: readonly Diagnostic[];
@@ -15,7 +15,6 @@ export interface Inspection<Result> {
   readonly result: Result | null;
 }
 
-/** A valid inventory in figures. */
 export interface Validity {
   readonly file: string;
   readonly cluster: string;
@@ -24,7 +23,6 @@ export interface Validity {
   readonly quorum: string;
 }
 
-/** Whether an inventory can be compiled. */
 export async function validateInventoryFile(
   given: string,
   lost: readonly string[],
@@ -38,27 +36,26 @@ export async function validateInventoryFile(
   });
 }
 
-/** The arithmetic, and what follows from it. */
 export interface QuorumReport extends Quorum {
-  /** How many more server hosts can be lost before the quorum is; null if it is lost. */
+  /** How many more server failures the cluster tolerates, or null if quorum is lost. */
   readonly spare: number | null;
   /** Where a recovery would start, if the quorum is lost and a host is known. */
   readonly recoveryHost: string | null;
 }
 
-/** Problems that concern a recovery and not the arithmetic. */
-const ofRecovery: ReadonlySet<Code> = new Set([
+/** Diagnostics that do not affect the quorum calculation. */
+const recoveryOnlyCodes: ReadonlySet<Code> = new Set([
   ...(['INV028', 'INV032', 'INV034', 'INV035', 'INV036', 'INV037'] as const),
   ...(['INV038', 'INV039', 'INV040', 'INV041'] as const),
-  ...(['INV050', 'INV051', 'INV052', 'INV053'] as const),
+  ...(['INV050', 'INV051', 'INV052', 'INV053', 'INV058'] as const),
 ]);
 
-/** The quorum arithmetic of an inventory, also if no recovery is possible or needed. */
+/** Assesses quorum even if a recovery is impossible or unnecessary. */
 export async function reportQuorum(
   file: string,
   lost: readonly string[],
 ): Promise<Inspection<QuorumReport>> {
-  return inspect(file, lost, false, ofRecovery, (inventory) => {
+  return inspect(file, lost, false, recoveryOnlyCodes, (inventory) => {
     const quorum = assessQuorum(inventory);
     const isLost = quorum.verdict === 'lost';
     const chosen = isLost ? chooseRecoveryHost(inventory)?.host : undefined;

@@ -97,12 +97,12 @@ function readLog(text: string): readonly Entry[] {
 
 function unreadable(file: string, line: number, cut: boolean): Diagnostic {
   return createDiagnostic(cut ? 'RCD002' : 'RCD001', [file, { line, column: 1 }], {
-    what: cut ? 'the last line is incomplete' : 'the line is no entry of a record',
+    what: cut ? 'the last line is incomplete' : 'this line is not a valid log entry',
     why: cut
-      ? 'The machine was probably cut off while a script wrote it. The other lines are used.'
+      ? 'The host probably lost power while writing it. The other lines are still used.'
       : 'The timeline would have a gap.',
     remedy: cut
-      ? 'Nothing, if the machine lost its power then; otherwise copy the file again.'
-      : 'Give the log as it stands in plan-recovery/ in the data directory of a host.',
+      ? 'Copy the file again, unless the host did lose power.'
+      : "Use the unmodified plan-recovery/log from the host's data directory.",
   });
 }

@@ -1,9 +1,9 @@
-// Entries of several hosts -> one timeline of runs, as data and as Markdown for a post-mortem.
+// Merges log entries from several hosts into a timeline for the post-mortem.
 
 import { compareText } from '../util/characters.ts';
 import type { Entry } from './read.ts';
 
-/** One run of a script with --apply. The fields of its end are null if it never wrote one. */
+/** One run with --apply. The result fields are null if it was interrupted. */
 interface Run {
   /** UTC, ISO 8601. Without an end it is the time of the first change, which comes after the checks. */
   readonly began: string;
@@ -21,7 +21,6 @@ interface Run {
   readonly changes: number | null;
 }
 
-/** What happened, for people and machines. */
 export interface Timeline {
   readonly format: 'record/1';
   readonly runs: readonly Run[];
@@ -53,8 +52,15 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
     const ended = end?.entry.event === 'end' ? end.entry : null;
     return [
       {
-        ...{ began: began(time, end?.time, ended?.seconds), host, plan, incident, script, sha256 },
-        ...{ arguments: entry.arguments, login: person(entry.login) },
+        ...{
+          began: findStartTime(time, end?.time, ended?.seconds),
+          host,
+          plan,
+          incident,
+          script,
+          sha256,
+        },
+        ...{ arguments: entry.arguments, login: normalizeLogin(entry.login) },
         ended: end?.time ?? null,
         status: ended?.status ?? null,
         step: ended?.step ?? null,
@@ -71,7 +77,7 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
   };
 }
 
-/** Each text with the place where it was recorded first. */
+/** Keeps the first occurrence of each message. */
 function statements(
   sorted: readonly { readonly entry: Entry; readonly time: string }[],
   textOf: (entry: Entry) => string | null,
@@ -82,14 +88,18 @@ function statements(
     if (text === null || text === '') continue;
     const key = `${entry.host} ${entry.plan} ${entry.incident} ${text}`;
     if (!first.has(key)) {
-      first.set(key, { time, host: entry.host, login: person(entry.login), text });
+      first.set(key, { time, host: entry.host, login: normalizeLogin(entry.login), text });
     }
   }
   return [...first.values()];
 }
 
-/** When the script began: the first line is written after the checks, and the last one counts from there. */
-function began(first: string, last: string | undefined, seconds: number | undefined): string {
+/** Derives the start from the duration, because the first log line follows the preflight checks. */
+function findStartTime(
+  first: string,
+  last: string | undefined,
+  seconds: number | undefined,
+): string {
   if (last === undefined || seconds === undefined) return first;
   const counted = utc(new Date(Date.parse(last) - seconds * 1000).toISOString());
   return counted < first ? counted : first;
@@ -105,21 +115,20 @@ function utc(time: string): string {
   return date.toISOString().replace('.000Z', 'Z');
 }
 
-function person(login: string): string | null {
+function normalizeLogin(login: string): string | null {
   return login === '' || login === '4294967295' ? null : login;
 }
 
-/** The timeline as Markdown. */
 export function formatTimeline({ runs, losses, confirmations }: Timeline): string {
   const plans = [...new Set(runs.map(({ plan, incident }) => `${plan}, incident ${incident}`))];
   const first = runs[0]?.began ?? '';
   const last = runs.flatMap(({ ended }) => ended ?? []).at(-1);
   const lines = [
-    '# Record of the recovery',
+    '# Recovery timeline',
     '',
     ...plans.map((plan) => `- Plan ${plan}`),
-    `- From ${first}${last === undefined ? '' : ` to ${last}`} (all times in UTC, by the clock of each host)`,
-    `- ${runs.length} runs, ${handOvers(runs)} log-ins`,
+    `- From ${first}${last === undefined ? '' : ` to ${last}`} (UTC, according to each host's clock)`,
+    `- ${runs.length} runs, ${countSessions(runs)} log-ins`,
     '',
     '| began | host | script | result | seconds | changes | log-in | arguments |',
     '|---|---|---|---|---|---|---|---|',
@@ -128,26 +137,26 @@ export function formatTimeline({ runs, losses, confirmations }: Timeline): strin
         run.began,
         run.host,
         run.script,
-        resultOf(run),
+        formatResult(run),
         number(run.seconds),
         number(run.changes),
         run.login ?? '-',
         run.arguments.join(' '),
       ]),
     ),
-    ...section('Loss, as stated', losses),
-    ...section('Confirmed by a person as stopped', confirmations),
+    ...section('Reported data loss', losses),
+    ...section('Hosts the operator confirmed as fenced', confirmations),
     ...digests(runs),
   ];
   return `${lines.join('\n')}\n`;
 }
 
-/** Earlier releases have recorded them. */
+/** Only record.jsonl includes script digests. */
 function digests(runs: readonly Run[]): readonly string[] {
   const known = runs.filter(({ sha256 }) => sha256 !== '');
   if (known.length === 0) return [];
   const lines = known.map(({ script, sha256 }) => `- ${cell(script)}: sha256 ${sha256}`);
-  return ['', '## Scripts by digest', '', ...new Set(lines)];
+  return ['', '## Script digests', '', ...new Set(lines)];
 }
 
 function section(title: string, all: readonly Statement[]): readonly string[] {
@@ -159,14 +168,14 @@ function section(title: string, all: readonly Statement[]): readonly string[] {
   return ['', `## ${title}`, '', ...words];
 }
 
-function handOvers(runs: readonly Run[]): number {
+function countSessions(runs: readonly Run[]): number {
   return runs.filter(({ host }, at) => runs[at - 1]?.host !== host).length;
 }
 
-function resultOf({ status, step }: Run): string {
-  if (status === null) return 'interrupted, without an end';
+function formatResult({ status, step }: Run): string {
+  if (status === null) return 'interrupted';
   if (status === 0) return 'done';
-  return `status ${status} in step ${step}`;
+  return `exit status ${status}${step ? ` in step ${step}` : ''}`;
 }
 
 function number(value: number | null): string {
@@ -177,7 +186,7 @@ function row(cells: readonly string[]): string {
   return `| ${cells.map(cell).join(' | ')} |`;
 }
 
-/** Text in a table: no cell ends early, and nothing is taken for markup. */
+/** Escapes text for a Markdown table cell. */
 function cell(text: string): string {
   return text.replace(/[\\|`*_<>[\]]/gu, (sign) => `\\${sign}`).replace(/\p{Cc}/gu, ' ');
 }

@@ -1,17 +1,17 @@
-// What `plan diff` compares -> its plans, scripts and other files: a bundle, or a plan.json alone.
+// Opens one side of `plan diff`: a bundle or a plan.json.
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { manifestName, signatureName } from '../bundle/bundle.ts';
-import { type ScriptHosts, scriptHosts } from '../bundle/detect.ts';
-import { isDirectory, isFile, walk } from '../bundle/tree.ts';
+import { mapScriptHosts, type ScriptHosts } from '../bundle/detect.ts';
+import { isDirectory, isFile, listFiles } from '../bundle/tree.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { createScriptEmitter } from '../emit/scripts/script.ts';
 import { loadTemplates } from '../emit/templates.ts';
 import { inputName, planLimit, readInput, readText } from '../io/read.ts';
 import { readPlan } from '../plan/read.ts';
 import { sha256 } from '../util/sha256.ts';
-import { type OpenBundle, openBundle, scriptAt } from './open.ts';
+import { type OpenBundle, openBundle, readRecoveryScript } from './open.ts';
 
 /** One side of a comparison. Scripts are read one at a time. */
 export interface DiffInput {
@@ -21,13 +21,12 @@ export interface DiffInput {
   readonly scripts: ReadonlyMap<string, () => string | null>;
   /** The digest of every other file by its path; null for a plan.json alone. */
   readonly files: ReadonlyMap<string, string> | null;
-  /** By path, the host of each script of the plans. */
+  /** Maps each script path to the host it runs on. */
   readonly hosts: ScriptHosts;
-  /** The hosts whose scripts an archive for another host has left out. */
+  /** Hosts whose scripts are omitted from this per-host archive. */
   readonly absent: readonly string[];
 }
 
-/** Opens a bundle or a plan.json, or says why it is neither. */
 export async function openDiffInput(path: string): Promise<DiffInput | readonly Diagnostic[]> {
   if (isDirectory(path)) {
     const bundle = openBundle(path);
@@ -43,7 +42,7 @@ export async function openDiffInput(path: string): Promise<DiffInput | readonly 
     plans: new Map([['', plan]]),
     scripts: new Map(plan.scripts.map((script) => [script.path, () => emitScript(script).text])),
     files: null,
-    hosts: scriptHosts(plan),
+    hosts: mapScriptHosts(plan),
     absent: [],
   };
 }
@@ -55,28 +54,28 @@ function sideOfBundle(bundle: OpenBundle): DiffInput | readonly Diagnostic[] {
   const scripts = new Map<string, () => string | null>();
   const files = new Map<string, string>();
   const refused: Diagnostic[] = [];
-  // Also what SHA256SUMS does not list: a script more could be run by mistake.
-  const extra = walk(bundle.directory).filter((path) => !unlisted.has(path));
+  // Include unlisted files, because an extra script could be run by mistake.
+  const extra = listFiles(bundle.directory).filter((path) => !unlisted.has(path));
   for (const path of new Set([...bundle.sums.keys(), ...extra])) {
     if (bundle.elsewhere.has(path)) continue;
     const place = join(bundle.directory, path);
     if (path === 'plan.json' || /^[^/]+\/plan\.json$/u.test(path)) {
-      // A plan of any release: it is compared, and no scripts are made from it.
+      // Compare the raw JSON, so that any plan format works.
       const text = readText(place);
       try {
         plans.set(path.slice(0, -'plan.json'.length), JSON.parse(String(text)));
       } catch {
         refused.push(typeof text === 'string' ? notJson(place) : text);
       }
-    } else if (scriptAt(bundle, path) !== null) {
-      scripts.set(path, () => scriptAt(bundle, path));
+    } else if (readRecoveryScript(bundle, path) !== null) {
+      scripts.set(path, () => readRecoveryScript(bundle, path));
     }
-    // As it is now: a file that does not match SHA256SUMS is a difference, too.
+    // Hash the file itself, which may not match SHA256SUMS.
     if (!scripts.has(path))
       files.set(path, isFile(place) ? sha256(readFileSync(place)) : 'missing');
   }
   if (refused.length > 0) return refused;
-  const hosts = new Map([...plans].flatMap(([folder, plan]) => [...scriptHosts(plan, folder)]));
+  const hosts = new Map([...plans].flatMap(([folder, plan]) => [...mapScriptHosts(plan, folder)]));
   return { plans, scripts, files, hosts, absent: [...new Set(bundle.elsewhere.values())] };
 }
 

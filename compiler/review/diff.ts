@@ -46,7 +46,7 @@ export interface Difference {
 type Part = 'scripts' | 'steps' | 'guards' | 'scriptValues' | 'commands' | 'functions' | 'lines';
 
 /** Something in one script that differs. */
-interface Spot {
+interface ScriptEdit {
   readonly part: Part;
   readonly name: string;
   readonly before: string | null;
@@ -59,29 +59,29 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
     const places = { scripts: new Set<string>(), values: new Set<string>() };
     return { change, ...places, commands: new Set<string>(), also: new Set<string>() };
   });
-  const found = new Map<string, Spot & { readonly scripts: string[] }>();
+  const found = new Map<string, ScriptEdit & { readonly scripts: string[] }>();
   const absent = new Set([...old.absent, ...now.absent]);
   const textOf = ({ scripts, hosts }: DiffInput, path: string) =>
     absent.has(hosts.get(path) ?? '') ? null : (scripts.get(path)?.() ?? null);
   for (const path of union(old.scripts, now.scripts)) {
-    for (const spot of spotsOf(path, textOf(old, path), textOf(now, path))) {
-      const owners = values.filter(({ change }) => explains(change, spot));
+    for (const edit of diffScript(path, textOf(old, path), textOf(now, path))) {
+      const owners = values.filter(({ change }) => explains(change, edit));
       for (const owner of owners) {
         owner.scripts.add(path);
-        if (spot.part === 'scriptValues') owner.values.add(spot.name);
-        else if (spot.part === 'commands') owner.commands.add(spot.name);
-        else owner.also.add(spot.name);
+        if (edit.part === 'scriptValues') owner.values.add(edit.name);
+        else if (edit.part === 'commands') owner.commands.add(edit.name);
+        else owner.also.add(edit.name);
       }
       if (owners.length > 0) continue;
-      const key = JSON.stringify(spot);
-      const known = found.get(key) ?? { ...spot, scripts: [] };
+      const key = JSON.stringify(edit);
+      const known = found.get(key) ?? { ...edit, scripts: [] };
       found.set(key, known);
       known.scripts.push(path);
     }
   }
   const changesOf = (part: Part) =>
     [...found.values()]
-      .filter((spot) => spot.part === part)
+      .filter((edit) => edit.part === part)
       .map(({ name, scripts, before, after }) => change({ name, scripts, before, after }));
   const difference = {
     values: values.map(({ change: value, ...places }) => ({
@@ -138,21 +138,21 @@ function union(a: ReadonlyMap<string, unknown>, b: ReadonlyMap<string, unknown>)
 }
 
 /** Whether a changed value of the plan is what changed there. */
-function explains({ before, after }: ValueChange, spot: Spot): boolean {
-  if (before === null || after === null || spot.before === null || spot.after === null) {
+function explains({ before, after }: ValueChange, edit: ScriptEdit): boolean {
+  if (before === null || after === null || edit.before === null || edit.after === null) {
     return false;
   }
   // A short number is in many texts: it must be all that differs.
   if (/^(\d{1,5}|true|false|none)$/u.test(before)) {
-    return spot.before.replace(wordOf(before), () => after) === spot.after;
+    return edit.before.replace(valuePattern(before), () => after) === edit.after;
   }
-  return wordOf(before).test(spot.before) && wordOf(after).test(spot.after);
+  return valuePattern(before).test(edit.before) && valuePattern(after).test(edit.after);
 }
 
 const words = new Map<string, RegExp>();
 
 /** Finds a value, and not a longer one that begins or ends with it. */
-function wordOf(value: string): RegExp {
+function valuePattern(value: string): RegExp {
   const known = words.get(value);
   if (known !== undefined) return known;
   const literal = value.replace(/[\\^$.*+?()[\]{}|]/gu, '\\$&');
@@ -162,7 +162,7 @@ function wordOf(value: string): RegExp {
 }
 
 /** Where two scripts of one path differ. */
-function spotsOf(path: string, old: string | null, now: string | null): readonly Spot[] {
+function diffScript(path: string, old: string | null, now: string | null): readonly ScriptEdit[] {
   if (old === now) return [];
   if (old === null || now === null) {
     const titleOf = (text: string | null) => (text === null ? null : summarizeScript(text).title);
@@ -175,12 +175,12 @@ function spotsOf(path: string, old: string | null, now: string | null): readonly
     const forms = { before: 'the form of one release', after: 'the form of the other' };
     return [{ part: 'lines', name: 'all lines', ...forms }];
   }
-  const [lines, newLines] = [pageLines(before.page), pageLines(after.page)];
+  const [lines, newLines] = [classifyLines(before.page), classifyLines(after.page)];
   return [
-    ...(Object.keys(lines) as (keyof PageLines)[]).flatMap((part) =>
-      lineSpots(part, lines[part], newLines[part]),
+    ...(Object.keys(lines) as (keyof LinesByPart)[]).flatMap((part) =>
+      diffLines(part, lines[part], newLines[part]),
     ),
-    ...union(functions, others).flatMap((name): readonly Spot[] => {
+    ...union(functions, others).flatMap((name): readonly ScriptEdit[] => {
       const [a, b] = [functions.get(name), others.get(name)];
       const digests = { before: a ? sha256(a) : null, after: b ? sha256(b) : null };
       return a === b ? [] : [{ part: 'functions', name, ...digests }];
@@ -193,17 +193,17 @@ function functionsOf({ functions, frame }: ScriptParts): ReadonlyMap<string, str
   return new Map([['frame', frame], ...functions.map(({ name, text }) => [name, text] as const)]);
 }
 
-type PageLines = Record<
+type LinesByPart = Record<
   'lines' | 'scriptValues' | 'guards' | 'steps' | 'commands',
   readonly string[]
 >;
 
 /** The lines of a page by what they are. A line that ends in a backslash goes on in the next. */
-function pageLines(page: string): PageLines {
-  const lines: Record<keyof PageLines, string[]> = {
+function classifyLines(page: string): LinesByPart {
+  const lines: Record<keyof LinesByPart, string[]> = {
     ...{ lines: [], scriptValues: [], guards: [], steps: [], commands: [] },
   };
-  let part: keyof PageLines = 'lines';
+  let part: keyof LinesByPart = 'lines';
   const joined = page.replace(/ \\\n\s*/gu, ' ').replace(/=\(\n([\s\S]*?)\n\)/gu, (list) => {
     return list.replace(/\s+/gu, ' ');
   });
@@ -219,25 +219,25 @@ function pageLines(page: string): PageLines {
   return lines;
 }
 
-function lineSpots(part: keyof PageLines, old: readonly string[], now: readonly string[]) {
-  const gone = old.filter((line) => !now.includes(line));
-  const come = now.filter((line) => !old.includes(line));
-  const spot = (before: string | null, after: string | null): Spot => {
+function diffLines(part: keyof LinesByPart, old: readonly string[], now: readonly string[]) {
+  const removed = old.filter((line) => !now.includes(line));
+  const added = now.filter((line) => !old.includes(line));
+  const edit = (before: string | null, after: string | null): ScriptEdit => {
     return { part, name: nameOf(part, before ?? after ?? ''), before, after };
   };
-  if (gone.length + come.length === 0) {
+  if (removed.length + added.length === 0) {
     return old.join('\n') === now.join('\n')
       ? []
       : [{ part, name: 'order', before: old.join('; '), after: now.join('; ') }];
   }
   // If lines were added or removed, places say nothing about which belongs to which.
-  return gone.length === come.length
-    ? gone.map((line, at) => spot(line, come[at] ?? null))
-    : [...gone.map((line) => spot(line, null)), ...come.map((line) => spot(null, line))];
+  return removed.length === added.length
+    ? removed.map((line, at) => edit(line, added[at] ?? null))
+    : [...removed.map((line) => edit(line, null)), ...added.map((line) => edit(null, line))];
 }
 
 /** `OTHERS` of a value, the function of a guard or command, and what other lines are. */
-function nameOf(part: keyof PageLines, line: string): string {
+function nameOf(part: keyof LinesByPart, line: string): string {
   if (part === 'lines') return 'comment';
   if (part === 'scriptValues') return /([A-Z_]+)=/u.exec(line)?.[1] ?? line;
   if (part === 'steps') return line.replace(/^\w+ /u, '');

@@ -1,17 +1,16 @@
-// The differences between two bundles -> lines for a terminal.
+// Formats the result of `plan diff` as text.
 
 import { describeAbsentHosts } from '../cluster/hosts.ts';
 import type { Change, Difference, ValueDifference } from './diff.ts';
-import { scriptWords } from './review.ts';
+import { formatScriptList } from './review.ts';
 
-/** The differences in words, one a line, by what they are. */
 export function formatDiff(difference: Difference): string {
   const without = describeAbsentHosts(difference.absent);
   if (difference.same) return `No difference${without}.\n`;
   const { values, scripts, files, functions } = difference;
   const inScripts = (kind: string, changes: readonly Change[]) =>
     changes.flatMap((change) => [
-      `${kind}${change.name} ${change.what} in ${scriptWords(change.scripts)}`,
+      `${kind}${change.name} ${change.what} in ${formatScriptList(change.scripts)}`,
       ...textsOf(change),
     ]);
   const groups: readonly (readonly [string, readonly string[]])[] = [
@@ -27,7 +26,7 @@ export function formatDiff(difference: Difference): string {
     [
       'Functions',
       functions.map(
-        ({ what, name, scripts: all }) => `function ${name} ${what} in ${scriptWords(all)}`,
+        ({ what, name, scripts: all }) => `function ${name} ${what} in ${formatScriptList(all)}`,
       ),
     ],
     ['Other lines of scripts', inScripts('', difference.lines)],
@@ -48,10 +47,9 @@ function valueLine({ name, before, after, scripts, ...places }: ValueDifference)
         : `${name} ${before} -> ${after}`;
   if (scripts.length === 0) return change;
   const all = [...places.values, ...places.commands, ...places.also];
-  return `${change}; in ${scriptWords(scripts)} (${[...new Set(all)].join(', ')})`;
+  return `${change}; in ${formatScriptList(scripts)} (${[...new Set(all)].join(', ')})`;
 }
 
-/** What stood there and what stands there, shortened. */
 function textsOf({ before, after }: Change): readonly string[] {
   const short = (text: string) => (text.length > 160 ? `${text.slice(0, 157)}...` : text);
   return [

@@ -1,10 +1,10 @@
-// A bundle in a directory -> its files, and what does not match its SHA256SUMS.
+// Opens a bundle directory and checks it against SHA256SUMS.
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkLineEndings, manifestName, readManifest, signatureName } from '../bundle/bundle.ts';
-import { type ScriptHosts, scriptsElsewhere } from '../bundle/detect.ts';
-import { isFile, walk } from '../bundle/tree.ts';
+import { findOmittedScripts, type ScriptHosts } from '../bundle/detect.ts';
+import { isFile, listFiles } from '../bundle/tree.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { isRecoveryScript } from '../emit/parts.ts';
 import { readText } from '../io/read.ts';
@@ -15,13 +15,12 @@ export interface OpenBundle {
   readonly directory: string;
   /** The sha256 of SHA256SUMS. */
   readonly manifest: string;
-  /** What SHA256SUMS states for each file. */
+  /** The expected checksum of each file. */
   readonly sums: ReadonlyMap<string, string>;
-  /** The scripts that an archive for another host has left out. */
+  /** Scripts omitted from a per-host archive, with the hosts they run on. */
   readonly elsewhere: ScriptHosts;
 }
 
-/** Opens a bundle, or says why it is none. */
 export function openBundle(directory: string): OpenBundle | Diagnostic {
   const path = join(directory, manifestName);
   if (!isFile(path)) return notABundle(directory, `there is no ${manifestName} in ${directory}`);
@@ -30,33 +29,32 @@ export function openBundle(directory: string): OpenBundle | Diagnostic {
   const asText = checkLineEndings(directory, text);
   if (asText !== null) return asText;
   const sums = readManifest(text);
-  if (sums === null) return notABundle(directory, `${path} is not the ${manifestName} of a bundle`);
+  if (sums === null) return notABundle(directory, `${path} is not a valid bundle manifest`);
   return {
     directory,
     manifest: sha256(text),
     sums: new Map(sums.map((sum) => [sum.path, sum.sha256])),
-    elsewhere: scriptsElsewhere(directory),
+    elsewhere: findOmittedScripts(directory),
   };
 }
 
 function notABundle(file: string, what: string): Diagnostic {
   return createDiagnostic('REV001', file, {
     what,
-    why: 'Without it nothing shows which files are part of the bundle.',
-    remedy:
-      'Give the directory that "plan compile" wrote, or an archive of "plan pack" after unpacking it.',
+    why: 'It defines which files belong to the bundle.',
+    remedy: 'Specify a directory from "plan compile", or unpack an archive from "plan pack" first.',
   });
 }
 
-/** The text of a recovery script of the bundle; null if the file is another one or cannot be read. */
-export function scriptAt({ directory }: OpenBundle, path: string): string | null {
+/** Returns null if the file is unreadable or is not a recovery script. */
+export function readRecoveryScript({ directory }: OpenBundle, path: string): string | null {
   if (!path.endsWith('.sh') || !isFile(join(directory, path))) return null;
   const text = readText(join(directory, path));
   return typeof text === 'string' && isRecoveryScript(text) ? text : null;
 }
 
 /** What does not match SHA256SUMS: changed, missing and extra files. */
-export function compareWithSums({ directory, sums, elsewhere }: OpenBundle): readonly Diagnostic[] {
+export function verifyChecksums({ directory, sums, elsewhere }: OpenBundle): readonly Diagnostic[] {
   const changed = [...sums].flatMap(([path, stated]) => {
     if (elsewhere.has(path)) return [];
     const found = digestAt(join(directory, path));
@@ -64,13 +62,13 @@ export function compareWithSums({ directory, sums, elsewhere }: OpenBundle): rea
     const what = found.length === 64 ? `is sha256:${found}` : found;
     return [
       createDiagnostic('REV002', path, {
-        what: `${path}: ${manifestName} states sha256:${stated}, the file ${what}`,
+        what: `${path}: ${manifestName} lists sha256:${stated}, but the file ${what}`,
         why: 'It is not the file that was compiled and reviewed.',
         remedy: 'Do not use it. Copy the reviewed bundle again.',
       }),
     ];
   });
-  const extra = walk(directory)
+  const extra = listFiles(directory)
     .filter((path) => path !== manifestName && path !== signatureName && !sums.has(path))
     .map((path) =>
       createDiagnostic('REV003', path, {

@@ -13,7 +13,7 @@ import {
 import { inputName, readInput, readText } from '../io/read.ts';
 import { compareText } from '../util/characters.ts';
 import { sha256 } from '../util/sha256.ts';
-import { compareWithSums, type OpenBundle, openBundle, scriptAt } from './open.ts';
+import { type OpenBundle, openBundle, readRecoveryScript, verifyChecksums } from './open.ts';
 
 /** `exit`: 0 nothing new, 1 something new or not as stated, 2 could not. */
 export interface ReviewOutcome {
@@ -68,7 +68,7 @@ export async function reviewBundle(
   }
   const { kinds, pieces, own } = readScripts(bundle);
   const byName = (a: NamedDigest, b: NamedDigest) => compareText(a.name, b.name);
-  const diagnostics = [...compareWithSums(bundle), ...severalTexts(pieces)];
+  const diagnostics = [...verifyChecksums(bundle), ...checkFunctionCopies(pieces)];
   const digests = [
     ...own.sort(byName),
     ...pieces
@@ -161,7 +161,7 @@ function readScripts(bundle: OpenBundle) {
   const own: NamedDigest[] = [];
   const inventory = inventoryDigest(bundle);
   for (const [path, sum] of bundle.sums) {
-    const text = scriptAt(bundle, path);
+    const text = readRecoveryScript(bundle, path);
     const file = text === null ? otherFile(bundle, path) : text;
     if (file === null) continue;
     const page = text === null ? null : reader.add(path, text);
@@ -209,7 +209,7 @@ function withoutInventory(text: string, inventory: string | null): string {
 }
 
 /** Names under which the scripts carry several texts. The text in most scripts is the expected one. */
-function severalTexts(pieces: readonly ReadPiece[]): readonly Diagnostic[] {
+function checkFunctionCopies(pieces: readonly ReadPiece[]): readonly Diagnostic[] {
   const usual = new Map<string, ReadPiece>();
   for (const piece of pieces) {
     const known = usual.get(piece.name);
@@ -222,7 +222,7 @@ function severalTexts(pieces: readonly ReadPiece[]): readonly Diagnostic[] {
     if (expected === undefined || expected.digest === digest) return [];
     return createDiagnostic('REV005', file, {
       what: `${file}: ${name} is sha256:${digest}, in ${expected.scripts.length} other script(s) sha256:${expected.digest}`,
-      why: 'A function is reviewed once, so it must have one text.',
+      why: 'Each function is reviewed only once, so all copies must be identical.',
       remedy: 'Do not run the script. Compile again and compare.',
     });
   });
@@ -239,9 +239,9 @@ async function readKnown(given: string): Promise<ReadonlySet<string> | Diagnosti
     const digest = /^([0-9a-f]{64}) {2}./u.exec(line)?.[1];
     if (digest === undefined) {
       return createDiagnostic('REV006', [file, { line: index + 1, column: 1 }], {
-        what: `not a line of digests: ${line.slice(0, 80)}`,
-        why: 'A line that is not understood could hide that something was not reviewed.',
-        remedy: 'Print the file again with: plan review DIR --digests',
+        what: `expected a digest and a name, found: ${line.slice(0, 80)}`,
+        why: 'The file may be corrupt, so it cannot show what was reviewed.',
+        remedy: 'Regenerate the file with: plan review DIR --digests',
       });
     }
     known.add(digest);
@@ -250,12 +250,12 @@ async function readKnown(given: string): Promise<ReadonlySet<string> | Diagnosti
 }
 
 /** The file that `--known` reads. */
-export function digestLines({ digests }: ReviewResult): string {
+export function formatDigests({ digests }: ReviewResult): string {
   return digests.map(({ comparable, name }) => `${comparable}  ${name}\n`).join('');
 }
 
 /** The review for a terminal. */
-export function reviewWords(result: ReviewResult, known: string | null): string {
+export function formatReview(result: ReviewResult, known: string | null): string {
   const { directory, manifest, scripts, kinds, digests, fresh, functions, engine } = result;
   const lines = [...functions, ...engine].reduce((sum, each) => sum + each.lines, 0);
   const head = [
@@ -284,11 +284,11 @@ export function reviewWords(result: ReviewResult, known: string | null): string 
 
 function freshLine({ name, lines, scripts }: NamedDigest): string {
   if (lines === 0) return `  ${name}`;
-  return `  ${name}: ${lines} lines${name.startsWith('function ') ? `, in ${scriptWords(scripts)}` : ''}`;
+  return `  ${name}: ${lines} lines${name.startsWith('function ') ? `, in ${formatScriptList(scripts)}` : ''}`;
 }
 
 /** `9 scripts: a, b, c and 6 more`. */
-export function scriptWords(scripts: readonly string[]): string {
+export function formatScriptList(scripts: readonly string[]): string {
   const shown = scripts.slice(0, 3).join(', ');
   const more = scripts.length > 3 ? ` and ${scripts.length - 3} more` : '';
   return `${scripts.length} script${scripts.length === 1 ? '' : 's'}: ${shown}${more}`;

@@ -1,8 +1,8 @@
-// Two plans as JSON -> the values that differ, as people name them.
+// Compares the values of two plans.
 
 import { asRecord } from '../util/objects.ts';
 
-/** A value that was changed, added or removed. Null: it is not there. */
+/** `before` is null for an added value, and `after` for a removed one. */
 export interface ValueChange {
   /** Such as `host-2: address`. */
   readonly name: string;
@@ -12,27 +12,27 @@ export interface ValueChange {
 
 /** The values that differ between two plans. Scripts and steps are compared in the scripts. */
 export function changedValues(before: unknown, after: unknown): readonly ValueChange[] {
-  const [old, now] = [flat(before), flat(after)];
+  const [old, now] = [flattenPlan(before), flattenPlan(after)];
   const names = [...new Set([...old.keys(), ...now.keys()])];
   return names.flatMap((name) => {
     const [a, b] = [old.get(name) ?? [], now.get(name) ?? []];
-    const gone = a.filter((each) => !b.includes(each));
-    const come = b.filter((each) => !a.includes(each));
-    if (gone.length + come.length === 0) {
+    const removed = a.filter((each) => !b.includes(each));
+    const added = b.filter((each) => !a.includes(each));
+    if (removed.length + added.length === 0) {
       return a.join() === b.join()
         ? []
         : [{ name: `${name} (order)`, before: a.join(', '), after: b.join(', ') }];
     }
-    return Array.from({ length: Math.max(gone.length, come.length) }, (_, at) => ({
+    return Array.from({ length: Math.max(removed.length, added.length) }, (_, at) => ({
       name,
-      before: gone[at] ?? null,
-      after: come[at] ?? null,
+      before: removed[at] ?? null,
+      after: added[at] ?? null,
     }));
   });
 }
 
 /** The scalars of a plan by name. A list of scalars is one name with several values. */
-function flat(plan: unknown): ReadonlyMap<string, readonly string[]> {
+function flattenPlan(plan: unknown): ReadonlyMap<string, readonly string[]> {
   const values = new Map<string, readonly string[]>();
   const { cluster, recovery, quorum, ...rest } = asRecord(plan);
   const { hosts, ...others } = asRecord(cluster);

@@ -1,8 +1,7 @@
-// Bytes of a program -> its architecture and the libraries it needs, or why it is no program for Linux.
+// Reads the architecture and shared library dependencies of an ELF binary.
 
 import type { Architecture } from './tool.ts';
 
-/** What an ELF file says about itself. */
 export interface Elf {
   readonly architecture: Architecture;
   /** The loader and the libraries that the machine must have; empty for a static program. */
@@ -20,7 +19,7 @@ const dynamic = 2;
 const interpreter = 3;
 const neededTag = 1;
 const stringTable = 5;
-/** No program has more; a damaged header may say so. */
+/** Sanity limits for corrupt headers. */
 const mostHeaders = 512;
 const mostEntries = 4096;
 
@@ -32,25 +31,26 @@ interface Segment {
   readonly size: number;
 }
 
-/** Reads a 64-bit little-endian ELF program. A text says why it is none. Reads only within `bytes`. */
+/** Parses a 64-bit little-endian ELF executable, or returns why the file is not one. */
 export function readElf(bytes: Buffer): Elf | string {
   if (bytes.subarray(0, 2).toString('latin1') === '#!') return 'it is a script';
   if (bytes.subarray(0, 4).toString('latin1') !== '\u007fELF') return 'it is not an ELF program';
-  if (bytes.length < 64) return 'it is cut off';
+  if (bytes.length < 64) return 'it is truncated';
   if (bytes[4] !== 2 || bytes[5] !== 1) return 'it is not for a 64-bit little-endian machine';
   const kind = bytes.readUInt16LE(16);
-  if (kind !== 2 && kind !== 3) return 'it is an ELF file, but no program';
+  if (kind !== 2 && kind !== 3) return 'it is an ELF file, but not an executable';
   const machine = bytes.readUInt16LE(18);
   const architecture = machines.get(machine);
-  if (architecture === undefined) return `it is for another machine (ELF machine ${machine})`;
+  if (architecture === undefined)
+    return `it is for an unsupported architecture (ELF machine ${machine})`;
   const segments = segmentsOf(bytes);
-  if (segments === null) return 'it is cut off or damaged';
+  if (segments === null) return 'it is truncated or corrupt';
   const loader = segments
     .filter(({ type }) => type === interpreter)
     .map(({ offset, size }) => textAt(bytes, offset, size));
   const libraries = librariesOf(bytes, segments);
   return libraries === null
-    ? 'it is cut off or damaged'
+    ? 'it is truncated or corrupt'
     : { architecture, needed: [...loader, ...libraries] };
 }
 
@@ -97,7 +97,7 @@ function librariesOf(bytes: Buffer, segments: readonly Segment[]): readonly stri
   return names.map((name) => textAt(bytes, from + name, 255));
 }
 
-/** The place in the file of an address in memory. */
+/** Converts a virtual address to a file offset. */
 function offsetOf(address: number, segments: readonly Segment[]): number | null {
   const segment = segments.find(
     (each) =>
@@ -106,7 +106,7 @@ function offsetOf(address: number, segments: readonly Segment[]): number | null 
   return segment === undefined ? null : segment.offset + address - segment.address;
 }
 
-/** A text that ends with NUL, at most so many bytes. What is not printable ASCII becomes `?`. */
+/** Reads a bounded C string, replacing unprintable bytes with `?`. */
 function textAt(bytes: Buffer, at: number, most: number): string {
   const part = bytes.subarray(at, Math.min(at + Math.min(most, 255), bytes.length));
   const end = part.indexOf(0);

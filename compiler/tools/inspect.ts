@@ -1,4 +1,4 @@
-// A directory of released tools -> the tools for the bundle, or all that is wrong with them.
+// Finds and validates the binaries passed with --tools.
 
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,9 +14,8 @@ import {
   type ToolName,
   toolPath,
 } from './tool.ts';
-import { describeSupportedVersions, isUsable, versionOf } from './version.ts';
+import { describeSupportedVersions, detectVersion, isSupportedVersion } from './version.ts';
 
-/** A tool and where it was found. */
 export interface FoundTool extends BundledTool {
   readonly file: string;
   /** Whether it was run to find its version. */
@@ -29,32 +28,31 @@ export interface Inspected {
   readonly diagnostics: readonly Diagnostic[];
 }
 
-/** Bytes. A release of etcd has about 30 million. */
-const largest = 256 * 1024 * 1024;
-/** Directories of releases are not deeper, and have fewer files. */
-const deepest = 4;
-const mostEntries = 10_000;
+/** An etcd binary is about 30 MB. */
+const maxToolBytes = 256 * 1024 * 1024;
+/** Search limits, in case the wrong directory was given. */
+const maxDepth = 4;
+const maxEntries = 10_000;
 
 /** `etcdctl`, and jq as it is released: `jq-linux-amd64`, `jq-linux64`. */
 const nameForm = /^(etcd|etcdctl|etcdutl|jq|age)(?:-linux-?(?:amd64|x86_64|64|arm64|aarch64))?$/u;
 
 /** Finds and checks the tools in a directory. Links are not followed; other files are left alone. */
 export function inspectTools(directory: string): Inspected {
-  const paths = candidates(directory);
+  const paths = findCandidates(directory);
   if ('code' in paths) return { tools: [], diagnostics: [paths] };
-  const looked = paths.map(({ path, name }) => inspect(path, name));
-  const found = looked.flatMap((each) => ('tool' in each ? [each.tool] : []));
+  const results = paths.map(({ path, name }) => inspect(path, name));
+  const found = results.flatMap((each) => ('tool' in each ? [each.tool] : []));
   const diagnostics = [
-    ...looked.flatMap((each) => each.diagnostics),
-    ...ambiguous(found),
-    ...(looked.some((each) => hasErrors(each.diagnostics)) ? [] : incomplete(directory, found)),
+    ...results.flatMap((each) => each.diagnostics),
+    ...checkDuplicates(found),
+    ...(results.some((each) => hasErrors(each.diagnostics)) ? [] : checkComplete(directory, found)),
   ];
   const tools = new Map(found.map((tool) => [toolPath(tool), tool]));
   const sorted = [...tools].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, tool]) => tool);
   return { tools: hasErrors(diagnostics) ? [] : sorted, diagnostics };
 }
 
-/** The tools as the plan has them. */
 export function asPlanned(tools: readonly FoundTool[]): readonly BundledTool[] {
   return tools.map(({ name, architecture, version, sha256 }) => ({
     name,
@@ -64,53 +62,51 @@ export function asPlanned(tools: readonly FoundTool[]): readonly BundledTool[] {
   }));
 }
 
-/** The files of the tools. Throws if one is no longer what was inspected. */
+/** Reads the binaries. Throws if one changed after inspection. */
 export function* toolFiles(tools: readonly FoundTool[]): Generator<ToolFile> {
   for (const tool of tools) {
-    const read = readRegularFile(tool.file, largest);
+    const read = readRegularFile(tool.file, maxToolBytes);
     if (typeof read === 'string') throw new Error(`${tool.file}: ${read}`);
     const { bytes } = read;
-    if (sha256(bytes) !== tool.sha256) throw new Error(`${tool.file} was changed in the meantime`);
+    if (sha256(bytes) !== tool.sha256)
+      throw new Error(`${tool.file} changed after it was inspected`);
     yield { path: toolPath(tool), mode: 0o755, bytes };
   }
 }
 
-/**
- * The tools of a plan next to its plan.json; in a bundle for before an incident they are next to its
- * folder. Each must have the sum that the plan states.
- */
-export function plannedTools(folder: string, tools: readonly BundledTool[]): Inspected {
-  const looked = tools.map((tool): FoundTool | Diagnostic => {
+/** Finds and verifies a plan's tools next to plan.json, or one level up in a pre-incident bundle. */
+export function findPlannedTools(folder: string, tools: readonly BundledTool[]): Inspected {
+  const results = tools.map((tool): FoundTool | Diagnostic => {
     const path = toolPath(tool);
     const places = [join(folder, path), join(folder, '..', path)];
     for (const file of places) {
-      const read = readRegularFile(file, largest);
+      const read = readRegularFile(file, maxToolBytes);
       if (typeof read === 'string') continue;
       if (sha256(read.bytes) === tool.sha256) return { ...tool, file, ran: false };
-      return problem('TOOL009', file, `the plan states sha256:${tool.sha256} for ${path}`);
+      return problem('TOOL009', file, `the plan expects sha256:${tool.sha256} for ${path}`);
     }
-    return problem('TOOL009', places[0] ?? path, `${path} of the plan is not there`);
+    return problem('TOOL009', places[0] ?? path, `${path} is listed in the plan but missing`);
   });
   return {
-    tools: looked.flatMap((each) => ('code' in each ? [] : [each])),
-    diagnostics: looked.flatMap((each) => ('code' in each ? [each] : [])),
+    tools: results.flatMap((each) => ('code' in each ? [] : [each])),
+    diagnostics: results.flatMap((each) => ('code' in each ? [each] : [])),
   };
 }
 
 type Candidate = { readonly path: string; readonly name: ToolName };
 
-/** Everything that has the name of a tool and is no directory. */
-function candidates(directory: string): readonly Candidate[] | Diagnostic {
+/** Lists the files that are named like a tool. */
+function findCandidates(directory: string): readonly Candidate[] | Diagnostic {
   const found: Candidate[] = [];
   let entries = 0;
   const walk = (folder: string, depth: number): void => {
     for (const entry of readdirSync(folder, { withFileTypes: true })) {
       entries += 1;
-      if (entries > mostEntries) throw new Error(`more than ${mostEntries} files`);
+      if (entries > maxEntries) throw new Error(`more than ${maxEntries} files`);
       const path = join(folder, entry.name);
       const name = nameForm.exec(entry.name)?.[1] as ToolName | undefined;
       if (entry.isDirectory()) {
-        if (depth < deepest) walk(path, depth + 1);
+        if (depth < maxDepth) walk(path, depth + 1);
       } else if (name !== undefined) {
         found.push({ path, name });
       }
@@ -126,7 +122,6 @@ function candidates(directory: string): readonly Candidate[] | Diagnostic {
   return found.sort((a, b) => (a.path < b.path ? -1 : 1));
 }
 
-/** One file that has the name of a tool. */
 function inspect(
   file: string,
   name: ToolName,
@@ -136,7 +131,7 @@ function inspect(
       readonly diagnostics: readonly Diagnostic[];
       readonly tool: FoundTool;
     } {
-  const read = readRegularFile(file, largest);
+  const read = readRegularFile(file, maxToolBytes);
   if (typeof read === 'string') {
     return { diagnostics: [problem('TOOL003', file, `${name} cannot be used: ${read}`)] };
   }
@@ -146,15 +141,15 @@ function inspect(
     return { diagnostics: [problem('TOOL004', file, `${name} cannot be used: ${elf}`)] };
   }
   const { architecture, needed } = elf;
-  const found = versionOf(name, architecture, bytes);
+  const found = detectVersion(name, architecture, bytes);
   if (typeof found === 'string') {
     return {
-      diagnostics: [problem('TOOL007', file, `the version of ${name} is not known: ${found}`)],
+      diagnostics: [problem('TOOL007', file, `cannot determine the version of ${name}: ${found}`)],
     };
   }
-  if (!isUsable(name, found.version)) {
+  if (!isSupportedVersion(name, found.version)) {
     const wanted = describeSupportedVersions(name);
-    const what = `${name} is ${found.version}, and ${wanted} is needed`;
+    const what = `${name} is ${found.version}, but ${wanted} is required`;
     return { diagnostics: [problem('TOOL006', file, what)] };
   }
   const tool = { name, architecture, ...found, sha256: sha256(bytes), file };
@@ -163,25 +158,23 @@ function inspect(
   return { diagnostics: needed.length > 0 ? [warning] : [], tool };
 }
 
-/** The same tool twice for one architecture, and not the same file. */
-function ambiguous(found: readonly FoundTool[]): readonly Diagnostic[] {
+/** Reports different binaries for the same tool and architecture. */
+function checkDuplicates(found: readonly FoundTool[]): readonly Diagnostic[] {
   const first = new Map<string, FoundTool>();
   return found.flatMap((tool) => {
     const other = first.get(toolPath(tool)) ?? tool;
     first.set(toolPath(tool), other);
     if (other.sha256 === tool.sha256) return [];
-    const what = `${tool.name} for ${tool.architecture} is there twice, and differs from ${other.file}`;
+    const what = `found a second ${tool.name} for ${tool.architecture}, which differs from ${other.file}`;
     return [problem('TOOL005', tool.file, what)];
   });
 }
 
-/** The etcd tools come together for each architecture. */
-function incomplete(directory: string, found: readonly FoundTool[]): readonly Diagnostic[] {
+/** Each architecture needs all three etcd tools. */
+function checkComplete(directory: string, found: readonly FoundTool[]): readonly Diagnostic[] {
   const present = [...new Set(found.map(({ architecture }) => architecture))];
   if (present.length === 0) {
-    return [
-      problem('TOOL002', directory, `there is no ${etcdTools.join(', no ')} in ${directory}`),
-    ];
+    return [problem('TOOL002', directory, `none of ${etcdTools.join(', ')} found in ${directory}`)];
   }
   const has = (architecture: Architecture, name: ToolName) =>
     found.some((tool) => tool.architecture === architecture && tool.name === name);
@@ -194,40 +187,34 @@ function incomplete(directory: string, found: readonly FoundTool[]): readonly Di
 }
 
 const problem = createDiagnosticFactory({
-  TOOL001: [
-    'Without the directory there are no tools to take.',
-    'Name a directory that can be read.',
-  ],
+  TOOL001: ['The tools cannot be bundled.', 'Specify a readable directory.'],
   TOOL002: [
-    'Scripts for one machine need all of the etcd tools, in one release.',
-    'Unpack the release of etcd for this architecture into the directory.',
+    'The scripts need all three etcd tools for each architecture.',
+    'Unpack the etcd release for this architecture into the directory.',
   ],
   TOOL003: [
-    'Only the bytes of a regular file can be checked and carried.',
-    'Copy the program itself to this place, or move the file out of the directory.',
+    'Only regular files can be verified and bundled.',
+    'Replace it with the binary itself, or remove it from the directory.',
   ],
   TOOL004: [
-    'Hosts run the tools as they are, without an interpreter or a library of a workstation.',
-    'Take the program for Linux from the release, for amd64 or arm64.',
+    'Bundled tools must run on the hosts as they are.',
+    'Use the official Linux binary for amd64 or arm64.',
   ],
-  TOOL005: [
-    'It is not clear which of them was meant.',
-    'Keep one of the two, or give one directory for each release.',
-  ],
+  TOOL005: ['It is not clear which of them was meant.', 'Remove one of the two.'],
   TOOL006: [
-    'The Control Plane cannot read data that etcd 3.7 has opened, and scripts use features of 3.6.',
-    'Take the release that is needed.',
+    'The scripts depend on these versions. In particular, the Control Plane cannot read data that etcd 3.7 has opened.',
+    'Use a supported version.',
   ],
   TOOL007: [
-    'A tool of another version could do harm, so its version must be known.',
-    'Take the program from the release, or compile on a machine of its architecture.',
+    'The wrong version could damage the data.',
+    'Use the official binary, or compile on a machine of the same architecture.',
   ],
   TOOL008: [
-    'If the host does not have them, the tool does not start there.',
-    'Take a static program, or make sure that every host has these libraries.',
+    'The tool will not start on a host without these libraries.',
+    'Use a statically linked binary, or install the libraries on every host.',
   ],
   TOOL009: [
     'The scripts of this plan accept only the tools that it lists.',
-    'Take the directory tools/ from the bundle of this plan, or compile the inventory again.',
+    'Copy tools/ from the original bundle, or recompile the inventory.',
   ],
 });

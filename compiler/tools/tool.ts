@@ -1,4 +1,4 @@
-// What a tool is that travels with a bundle: its name, for which architecture, and where it lies.
+// The tools that can be bundled, and their paths in a bundle.
 
 import * as z from 'zod';
 import { line, type ValueOf } from '../cluster/hosts.ts';
@@ -8,17 +8,15 @@ export const etcdTools = ['etcd', 'etcdctl', 'etcdutl'] as const;
 export const toolNames = [...etcdTools, 'jq', 'age'] as const;
 export type ToolName = (typeof toolNames)[number];
 
-/** The architectures of the Control Plane, in the words of the etcd releases. */
+/** Supported architectures, named as in etcd releases. */
 const architectures = ['amd64', 'arm64'] as const;
 export type Architecture = (typeof architectures)[number];
 
-/** A tool in the plan. */
 const bundledTool = z.strictObject({
   name: z.enum(toolNames),
   architecture: z.enum(architectures),
   /** Such as `3.6.8`. */
   version: line.regex(/^[0-9]+(\.[0-9]+)+$/u),
-  /** Of the file, in hexadecimal. */
   sha256: line.regex(/^[0-9a-f]{64}$/u),
 });
 export type BundledTool = ValueOf<typeof bundledTool>;
@@ -28,15 +26,15 @@ export const bundledTools = z
   .array(bundledTool)
   .min(1)
   .refine((tools) => isSorted(tools.map(toolPath)), {
-    error: 'the tools are not sorted by architecture and name, or one is there twice',
+    error: 'tools must be unique and sorted by architecture and name',
   });
 
-/** Where a tool lies in a bundle, such as `tools/amd64/etcdctl`. */
+/** Returns a path such as `tools/amd64/etcdctl`. */
 export function toolPath({ architecture, name }: Pick<BundledTool, 'architecture' | 'name'>) {
   return `tools/${architecture}/${name}`;
 }
 
-/** A file of a bundle that is not text. `bytes` is read when the file is reached. */
+/** A binary file in a bundle. */
 export interface ToolFile {
   readonly path: string;
   readonly mode: 0o755;

@@ -1,4 +1,4 @@
-// A tool -> its version: from the program itself where it can run here, otherwise from its file.
+// Determines a tool's version by running it or, failing that, from its embedded metadata.
 
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -6,18 +6,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Architecture, ToolName } from './tool.ts';
 
-/** A version, and whether the program was run to find it. */
 export interface FoundVersion {
   readonly version: string;
   readonly ran: boolean;
 }
 
-/** Milliseconds and bytes: a program that prints its version needs far less. */
-const patience = 10_000;
-const mostOutput = 64 * 1024;
+/** Generous limits for printing a version. */
+const timeoutMs = 10_000;
+const maxOutputBytes = 64 * 1024;
 
-/** How each tool is asked, and how it answers. */
-const questions: Readonly<
+const versionCommands: Readonly<
   Record<ToolName, { readonly argument: string; readonly answer: RegExp }>
 > = {
   etcd: { argument: '--version', answer: /^etcd Version: (\d+\.\d+\.\d+)/mu },
@@ -36,23 +34,23 @@ const embeddedVersions: Readonly<Record<ToolName, RegExp>> = {
   age: /(?:mod\tfilippo\.io\/age\t|main\.Version=)v?(\d+\.\d+\.\d+)/gu,
 };
 
-/** The version of a tool, or why it cannot be found out. */
-export function versionOf(
+/** Returns the version, or the reason why it is unknown. */
+export function detectVersion(
   name: ToolName,
   architecture: Architecture,
   bytes: Buffer,
 ): FoundVersion | string {
   const here = { x64: 'amd64', arm64: 'arm64' }[process.arch as string];
   if (process.platform === 'linux' && here === architecture) return run(name, bytes);
-  const version = searched(name, bytes);
+  const version = readEmbeddedVersion(name, bytes);
   return version === null
-    ? `it is for ${architecture} and cannot be run here, and its file does not state its version clearly`
+    ? `this ${architecture} binary cannot run here and has no unambiguous embedded version`
     : { version, ran: false };
 }
 
-/** Runs exactly the bytes that were read, from a directory of its own, without environment and input. */
+/** Runs a private copy of the inspected bytes, with no environment or input. */
 function run(name: ToolName, bytes: Buffer): FoundVersion | string {
-  const { argument, answer } = questions[name];
+  const { argument, answer } = versionCommands[name];
   const folder = mkdtempSync(join(tmpdir(), 'plan-tool-'));
   try {
     const program = join(folder, name);
@@ -62,38 +60,38 @@ function run(name: ToolName, bytes: Buffer): FoundVersion | string {
       env: {},
       stdio: ['ignore', 'pipe', 'pipe'],
       encoding: 'utf8',
-      timeout: patience,
+      timeout: timeoutMs,
       killSignal: 'SIGKILL',
-      maxBuffer: mostOutput,
+      maxBuffer: maxOutputBytes,
     });
-    // A temporary directory may be mounted noexec. Then the file is read, as for another machine.
+    // The temporary directory may be mounted noexec.
     if (ran.error !== undefined && 'code' in ran.error && ran.error.code === 'EACCES') {
-      const version = searched(name, bytes);
+      const version = readEmbeddedVersion(name, bytes);
       return version === null ? `${folder} cannot run programs` : { version, ran: false };
     }
     const version = answer.exec(ran.stdout ?? '')?.[1];
     if (ran.status === 0 && version !== undefined) return { version, ran: true };
-    const said = `${ran.stdout ?? ''}${ran.stderr ?? ''}`.trim().split('\n')[0] ?? '';
+    const output = `${ran.stdout ?? ''}${ran.stderr ?? ''}`.trim().split('\n')[0] ?? '';
     const end = ran.error?.message ?? `status ${ran.status ?? ran.signal}`;
-    return `"${name} ${argument}" ended with ${end}${said === '' ? '' : `: ${said.slice(0, 200)}`}`;
+    return `"${name} ${argument}" exited with ${end}${output === '' ? '' : `: ${output.slice(0, 200)}`}`;
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
 }
 
 /**
- * The version that the file states. Go programs carry the versions of their modules, and jq its own
- * version as a text between two NUL bytes. Null if there is none, or several that differ.
+ * Reads Go build information or jq's version string. Returns null unless there is exactly one
+ * version.
  */
-export function searched(name: ToolName, bytes: Buffer): string | null {
+export function readEmbeddedVersion(name: ToolName, bytes: Buffer): string | null {
   const text = bytes.toString('latin1');
   const form = embeddedVersions[name];
   const found = new Set([...text.matchAll(form)].map(([, version = '']) => version));
   return found.size === 1 ? ([...found][0] ?? null) : null;
 }
 
-/** Whether a version of a tool can be used: etcd's tools 3.6, jq 1.6 or newer. */
-export function isUsable(name: ToolName, version: string): boolean {
+/** Requires etcd 3.6, jq 1.6 or newer, and age 1.0 or newer. */
+export function isSupportedVersion(name: ToolName, version: string): boolean {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   if (name === 'age') return major >= 1;
   if (name !== 'jq') return major === 3 && minor === 6;

@@ -1,4 +1,4 @@
-// Characters that surprise: what they are called, and a form of a text that hides none of them.
+// Names and escapes invisible and lookalike characters.
 
 const names: Readonly<Record<number, string>> = {
   0: 'NUL',
@@ -14,7 +14,7 @@ const names: Readonly<Record<number, string>> = {
   8203: 'zero-width space',
   8204: 'zero-width non-joiner',
   8205: 'zero-width joiner',
-  8208: 'hyphen that is not the one on the keyboard',
+  8208: 'non-ASCII hyphen',
   8209: 'non-breaking hyphen',
   8210: 'figure dash',
   8211: 'en dash',
@@ -32,13 +32,13 @@ const names: Readonly<Record<number, string>> = {
   8239: 'narrow non-breaking space',
   8288: 'word joiner',
   10240: 'braille blank',
-  8722: 'minus sign that is not the one on the keyboard',
+  8722: 'non-ASCII minus sign',
   12288: 'ideographic space',
   65279: 'byte order mark',
-  65533: 'replacement character, the trace of a wrong encoding',
+  65533: 'replacement character, a sign of the wrong encoding',
 };
 
-/** What is written instead of a character that looks like an ASCII one. */
+/** Lookalike characters and their ASCII equivalents. */
 const meant: readonly (readonly [RegExp, string])[] = [
   [/[\u00ab\u00bb\u201c-\u201f]/u, '"'],
   [/[\u00b4\u2018-\u201b]/u, "'"],
@@ -66,7 +66,7 @@ export function toAsciiLookalike(character: string): string | null {
   return folded !== character && /^[!-~]+$/u.test(folded) ? folded : null;
 }
 
-/** The first character of a text that is not seen, or else that is not printable ASCII; or null. */
+/** Finds the first invisible character, or else the first non-ASCII one. */
 export function findUnusualCharacter(text: string): string | null {
   return hidden.exec(text)?.[0] ?? /[^ -~]/u.exec(text)?.[0] ?? null;
 }
@@ -77,34 +77,28 @@ const hiddenSource =
 const hidden = new RegExp(hiddenSource, 'u');
 const everyHidden = new RegExp(hiddenSource, 'gu');
 
-/**
- * The text with an escape such as `\u{a0}` for each character that would not be seen. A terminal obeys
- * control sequences, so none of them reaches it.
- */
+/** Escapes invisible characters as `\u{a0}`, which also keeps control sequences from the terminal. */
 export function escapeInvisible(text: string): string {
   return text.replace(everyHidden, (character) => {
     return `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`;
   });
 }
 
-/**
- * Free text as it was written, with line feeds. Only what a terminal obeys, and halves of characters, are
- * shown as escapes.
- */
+/** Normalizes line endings, and escapes control characters and lone surrogates. */
 export function escapeControls(text: string): string {
   return text.replace(/\r\n?/gu, '\n').replace(/[^\P{Cc}\t\n]|\p{Cs}/gu, escapeInvisible);
 }
 
 function kindOf(character: string): string {
-  if (/\p{Zs}/u.test(character)) return 'space that is not the one on the keyboard';
+  if (/\p{Zs}/u.test(character)) return 'non-ASCII space';
   if (/\p{Cc}/u.test(character)) return 'control character';
-  if (/\p{Cs}/u.test(character)) return 'half of a character';
+  if (/\p{Cs}/u.test(character)) return 'lone surrogate';
   if (/[\u202a-\u202e\u2066-\u2069\u200e\u200f]/u.test(character)) return 'text direction mark';
   if (hidden.test(character)) return 'invisible character';
-  return 'character that is not ASCII';
+  return 'non-ASCII character';
 }
 
-/** A text of at most so many characters: a longer one ends in three dots. */
+/** Shortens long text, ending it with three dots. */
 export function truncate(text: string, most = 300): string {
   return text.length > most ? `${text.slice(0, most - 3)}...` : text;
 }

@@ -1,6 +1,6 @@
-// Two words -> how many slips of the pen lie between them.
+// Measures typos for "did you mean" suggestions.
 
-/** The edit distance, in which two swapped neighbours count as one slip. */
+/** Swapping two adjacent characters counts as one edit. */
 export function editDistance(a: string, b: string): number {
   let before: readonly number[] = [];
   let above: readonly number[] = Array.from({ length: b.length + 1 }, (_, j) => j);

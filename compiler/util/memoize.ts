@@ -1,13 +1,12 @@
-// A cache by text: all scripts of a bundle contain the same few texts.
+// Caches a function of a string. The scripts in a bundle share most of their text.
 
-/** `ask` with a cache of its results. */
-export function memoize<T>(ask: (text: string) => T): (text: string) => T {
-  const answers = new Map<string, T>();
+export function memoize<T>(compute: (text: string) => T): (text: string) => T {
+  const cache = new Map<string, T>();
   return (text) => {
-    const known = answers.get(text);
+    const known = cache.get(text);
     if (known !== undefined) return known;
-    const answer = ask(text);
-    answers.set(text, answer);
-    return answer;
+    const result = compute(text);
+    cache.set(text, result);
+    return result;
   };
 }

@@ -1,16 +1,15 @@
-// Text or a value of unknown form -> the members of the object that it is.
+// Helpers for JSON values of unknown shape.
 
-/** Whether a value is an object, and no list. */
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** The members of an object; none for any other value. */
+/** Treats anything but an object as an empty one. */
 export function asRecord(value: unknown): Readonly<Record<string, unknown>> {
   return isObject(value) ? value : {};
 }
 
-/** The value of a text in JSON; undefined for any other text. */
+/** Returns undefined for invalid JSON. */
 export function tryParseJson(text: string): unknown {
   try {
     return JSON.parse(text);
@@ -19,7 +18,7 @@ export function tryParseJson(text: string): unknown {
   }
 }
 
-/** The properties that have a value. */
+/** Drops the properties whose value is undefined. */
 export function omitUndefined<Given extends object>(
   given: Given,
 ): { [Key in keyof Given]?: Exclude<Given[Key], undefined> } {

@@ -1,5 +1,3 @@
-// Text or bytes -> their SHA-256.
-
 import { createHash } from 'node:crypto';
 
 /** The SHA-256 of bytes, or of a text in UTF-8, in hexadecimal. */

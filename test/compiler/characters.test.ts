@@ -9,11 +9,11 @@ import {
 
 test.each<readonly [string, string, string | null]>([
   ['\u00a0', 'a non-breaking space (U+00A0)', ' '],
-  ['\u2003', 'a space that is not the one on the keyboard (U+2003)', ' '],
+  ['\u2003', 'a non-ASCII space (U+2003)', ' '],
   ['\u201c', 'a typographic quote “ (U+201C)', '"'],
   ['\u2013', 'an en dash – (U+2013)', '-'],
-  ['\uff1a', 'a character that is not ASCII ： (U+FF1A)', ':'],
-  ['\u0430', 'a character that is not ASCII а (U+0430)', null],
+  ['\uff1a', 'a non-ASCII character ： (U+FF1A)', ':'],
+  ['\u0430', 'a non-ASCII character а (U+0430)', null],
   ['\ufeff', 'a byte order mark (U+FEFF)', null],
   ['\u202e', 'a text direction mark (U+202E)', null],
   ['\u3164', 'an invisible character (U+3164)', null],
@@ -79,7 +79,7 @@ describe('in an inventory', () => {
       'a letter of another alphabet in a key',
       '"mode"',
       '"m\u043ede"',
-      /INV004: .*It contains a character that is not ASCII о \(U\+043E\)\. \| Did you mean "mode"\?/u,
+      /INV004: .*It contains a non-ASCII character о \(U\+043E\)\. \| Did you mean "mode"\?/u,
     ],
     [
       'a zero-width space in a word',

@@ -13,7 +13,7 @@ import {
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { program } from '../../compiler/cli/program.ts';
+import { createProgram } from '../../compiler/cli/program.ts';
 import { type Built, built } from './built.ts';
 import { inventoryText, type World } from './world.ts';
 
@@ -55,7 +55,7 @@ test('compile, check the sums, compare, emit again: the same bytes', () => {
   const compiled = plan(['compile', file, '--out', out, '--no-lint']);
   expect(compiled.stderr).toBe('');
   expect(compiled.status).toBe(0);
-  expect(compiled.stdout).toContain('N=3, quorum 2; lost 2, alive 1 < 2: lost');
+  expect(compiled.stdout).toContain('Quorum lost: 1 of 3 servers is up, 2 are required');
   expect(compiled.stdout).toContain('NOT LINTED');
   const sums = spawnSync('sha256sum', ['--quiet', '--strict', '-c', 'SHA256SUMS'], { cwd: out });
   expect(sums.status).toBe(0);
@@ -145,7 +145,7 @@ describe('quorum', () => {
   test('4 servers, 2 lost: lost', () => {
     const file = inventory('four', { servers: ['alive', 'alive', 'lost', 'lost'] });
     const ran = plan(['compile', file, '--out', join(place, 'four'), '--no-lint']);
-    expect(ran.stdout).toContain('N=4, quorum 3; lost 2, alive 2 < 3: lost');
+    expect(ran.stdout).toContain('Quorum lost: 2 of 4 servers are up, 3 are required');
     expect(ran.status).toBe(0);
   });
 
@@ -154,7 +154,9 @@ describe('quorum', () => {
     const out = join(place, 'five');
     const ran = plan(['compile', file, '--out', out, '--no-lint']);
     expect(ran.status).toBe(0);
-    expect(ran.stderr).toMatch(/warning\[INV034\]: .*N=5, quorum 3; lost 2, alive 3 >= 3: kept/u);
+    expect(ran.stderr).toMatch(
+      /warning\[INV034\]: .*Quorum intact: 3 of 5 servers are up, 3 are required/u,
+    );
     expect(existsSync(join(out, 's-1/01-prepare-on-s-1.sh'))).toBe(true);
     const again = ['emit', join(out, 's-1/plan.json'), '--out', join(place, 'five-1'), '--no-lint'];
     expect(plan(again)).toMatchObject({ status: 0, stderr: '' });
@@ -324,7 +326,7 @@ test('the schema of a plan', () => {
 
 test.each<readonly [string, readonly string[], number]>([
   ['review of no bundle', ['review', 'nowhere'], 2],
-  ['review with known digests that are not there', ['review', 'round', '--known', 'nowhere'], 2],
+  ['review with known digests that are missing', ['review', 'round', '--known', 'nowhere'], 2],
   ['diff of nothing', ['diff', 'nowhere', 'nowhere'], 2],
   ['diff of something that is no plan', ['diff', 'package.json', 'package.json'], 2],
   ['help', ['--help'], 0],
@@ -340,7 +342,7 @@ test.each<readonly [string, readonly string[], number]>([
 });
 
 describe('help', () => {
-  const names = program().commands.map((command) => command.name());
+  const names = createProgram().commands.map((command) => command.name());
 
   test.each(['', ...names])('of `plan %s` has an example and the exit statuses', (name = '') => {
     const ran = plan([...(name === '' ? [] : [name]), '--help']);

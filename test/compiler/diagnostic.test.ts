@@ -19,7 +19,7 @@ function at(line: number, column: number, code: keyof typeof codes = 'INV004'): 
 describe('formatDiagnostics', () => {
   test('without the text of the file: what, why, do, and an empty line', () => {
     expect(formatDiagnostics([at(12, 17)], { colour: false })).toBe(
-      'inventory.json:12:17: error[INV004]: what is wrong\n  why: A reason.\n  do:  An act.\n\n',
+      'inventory.json:12:17: error[INV004]: what is wrong\n  why: A reason.\n  fix: An act.\n\n',
     );
   });
 

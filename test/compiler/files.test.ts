@@ -94,11 +94,11 @@ describe('inputs that are no files', () => {
 
   test('each says why', () => {
     const why = (file: string) => plan(['validate', file]).stderr;
-    expect(why('fifo')).toContain('it is a pipe, and nobody writes to it');
+    expect(why('fifo')).toContain('it is a pipe with no writer');
     expect(why('/dev/zero')).toContain('it is a device');
     expect(why('.')).toContain('it is a directory');
     expect(why('bundle')).toContain(
-      'Name a file in it: bundle/inventory.json or bundle/plan.json.',
+      'Specify a file in it: bundle/inventory.json or bundle/plan.json.',
     );
     writeFileSync(join(place, 'acme-all.tar.gz'), gzipSync('x'));
     expect(why('acme-all.tar.gz')).toContain('it is an archive; unpack it first');
@@ -128,9 +128,9 @@ describe('inputs that are no files', () => {
     const ran = shell(
       'head -c 17000000 /dev/zero >large; "$@" validate large; "$@" validate - <large',
     );
-    expect(ran.stderr.match(/it has more than 16 MiB/gu)).toHaveLength(2);
+    expect(ran.stderr.match(/it is larger than 16 MiB/gu)).toHaveLength(2);
     const piped = shell('cat /dev/zero | "$@" validate -');
-    expect(piped.stderr).toContain('it has more than 16 MiB');
+    expect(piped.stderr).toContain('it is larger than 16 MiB');
     rmSync(join(place, 'large'));
   });
 });
@@ -217,7 +217,7 @@ describe('errors of the operating system', () => {
   test('standard output is full', () => {
     const ran = refused(
       '"$@" schema >/dev/full',
-      /RUN003\]: standard output cannot be written: no space is left/u,
+      /RUN003\]: standard output cannot be written: no space left on device/u,
     );
     expect(ran.status).toBe(2);
     expect(refused('"$@" validate inventory.json >/dev/full', /RUN003/u).status).toBe(2);
@@ -248,7 +248,7 @@ describe('errors of the operating system', () => {
       "$@" compile inventory.json --out small/out --no-lint || echo "status $?"; ls -A small; umount small`);
     if (ran.status === 99) return;
     expect(ran.stderr).toContain('error[BUN005]: the bundle cannot be written: ');
-    expect(ran.stderr).toContain('no space is left');
+    expect(ran.stderr).toContain('no space left on device');
     expect(ran.stdout).toBe('status 2\n');
   });
 
@@ -260,7 +260,7 @@ describe('errors of the operating system', () => {
       echo >tiny/fill; "$@" init --from-hosts hosts.json --out tiny/i.json || echo "status $?"; ls -A tiny; umount tiny`);
     if (ran.status === 99) return;
     expect(ran.stderr).toContain(
-      'error[INIT005]: the inventory cannot be written: no space is left',
+      'error[INIT005]: the inventory cannot be written: no space left on device',
     );
     expect(ran.stdout).toBe('status 2\nfill\n');
   });

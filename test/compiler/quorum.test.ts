@@ -24,43 +24,47 @@ describe('assess', () => {
     [
       'five servers, three lost',
       servers('alive', 'lost', 'gone', 'returning', 'alive'),
-      'N=5, quorum 3; lost 3, alive 2 < 3: lost',
+      'Quorum lost: 2 of 5 servers are up, 3 are required',
     ],
     [
       'five servers, two lost',
       servers('alive', 'alive', 'alive', 'lost', 'lost'),
-      'N=5, quorum 3; lost 2, alive 3 >= 3: kept',
+      'Quorum intact: 3 of 5 servers are up, 3 are required',
     ],
     [
       'four servers, two lost: half is not enough',
       servers('alive', 'alive', 'lost', 'lost'),
-      'N=4, quorum 3; lost 2, alive 2 < 3: lost',
+      'Quorum lost: 2 of 4 servers are up, 3 are required',
     ],
     [
       'four servers, one lost',
       servers('alive', 'alive', 'alive', 'lost'),
-      'N=4, quorum 3; lost 1, alive 3 >= 3: kept',
+      'Quorum intact: 3 of 4 servers are up, 3 are required',
     ],
-    ['two servers, one lost', servers('alive', 'gone'), 'N=2, quorum 2; lost 1, alive 1 < 2: lost'],
+    [
+      'two servers, one lost',
+      servers('alive', 'gone'),
+      'Quorum lost: 1 of 2 servers is up, 2 are required',
+    ],
     [
       'one server, replaced: total loss',
       servers('replaced'),
-      'N=1, quorum 1; lost 1, alive 0 < 1: lost',
+      'Quorum lost: 0 of 1 server are up, 1 is required',
     ],
     [
       'clients do not count',
       [...servers('alive', 'alive', 'alive'), client('c', 'gone')],
-      'N=3, quorum 2; lost 0, alive 3 >= 2: kept',
+      'Quorum intact: 3 of 3 servers are up, 2 are required',
     ],
     [
       'nothing declared',
       servers(null, null, null),
-      'N=3, quorum 2; no losses declared, lost with 2 or more',
+      'No losses declared: 3 servers, 2 are required for quorum',
     ],
     [
       'nothing declared, even',
       servers(null, null, null, null),
-      'N=4, quorum 3; no losses declared, lost with 2 or more',
+      'No losses declared: 4 servers, 3 are required for quorum',
     ],
   ])('%s', (_, hosts, want) => {
     expect(assessQuorum({ hosts }).words).toBe(want);
@@ -128,7 +132,7 @@ describe('chooseRecovery', () => {
       { host: 'host-1', because: 'it holds the most' },
       /^it holds the most$/u,
     ],
-    ['only', servers('alive', 'lost', 'lost'), none, /^the only server host that is alive$/u],
+    ['only', servers('alive', 'lost', 'lost'), none, /^the only surviving server host$/u],
     [
       'order',
       servers('alive', 'alive', 'lost', 'lost', 'lost'),

@@ -1,7 +1,7 @@
 // @module-tag slow
 // What earlier releases wrote, opened by this program. fixtures/releases/COMMIT holds what the program of that
 // commit made: `before-the-incident` and, with `--lost host-2,host-3`, `lost` of the inventory
-// generated/before-the-incident; and what the scripts of `three-servers-two-lost` left in the fake world.
+// generated/before-the-incident; and what the scripts for `three-servers-two-lost` left in the fake world.
 
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { brotliDecompressSync } from 'node:zlib';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import type { Checks } from '../../compiler/check/check.ts';
-import { program } from '../../compiler/cli/program.ts';
+import { createProgram } from '../../compiler/cli/program.ts';
 import { packBundle } from '../../compiler/pack/pack.ts';
 import { verifyBundle } from '../../compiler/pack/verify.ts';
 import { chooseFromEvidence } from '../../compiler/pipeline/choose.ts';
@@ -43,7 +43,7 @@ interface Surface {
 async function inJson(args: readonly string[]) {
   const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   try {
-    await program().parseAsync([...args, '--json'], { from: 'user' });
+    await createProgram().parseAsync([...args, '--json'], { from: 'user' });
     const said: unknown = JSON.parse(write.mock.calls.map(([text]) => text).join(''));
     return { exit: process.exitCode, said };
   } finally {
@@ -89,7 +89,7 @@ describe.each(releases)('of %s', (commit) => {
     const { options, runs }: Surface = JSON.parse(
       readFileSync(join(fixtures, commit, 'surface.json'), 'utf8'),
     );
-    const known = new Map(program().commands.map((each) => [each.name(), each.options]));
+    const known = new Map(createProgram().commands.map((each) => [each.name(), each.options]));
     for (const [command, names] of Object.entries(options)) {
       const found = known.get(command)?.map(({ long }) => long);
       expect(found, command).toEqual(expect.arrayContaining(names.split(' ').filter(Boolean)));
@@ -162,7 +162,7 @@ describe.each(releases)('of %s', (commit) => {
     }
   });
 
-  test('plan verify and plan pack: as stated, with the scripts of each host', async () => {
+  test('plan verify and plan pack: as stated, with the scripts for each host', async () => {
     for (const name of ['lost', 'before-the-incident']) {
       const out = join(place, `${commit}-${name}-packed`);
       const packed = await packBundle(bundle(name), { out, key: null, progress: () => {} });
@@ -212,7 +212,7 @@ describe('of 53a20cd', () => {
     ]);
   });
 
-  test('plan choose: the evidence of triage.sh', async () => {
+  test('plan choose: the a triage.sh report', async () => {
     const request = {
       ...declared,
       destination: null,

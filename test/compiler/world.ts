@@ -59,7 +59,7 @@ export function scriptTexts(plan: Plan): ReadonlyMap<string, string> {
   return new Map(plan.scripts.map((script) => [script.path, emitScript(script).text]));
 }
 
-/** What the scripts of a plan say about themselves. */
+/** What the scripts for a plan say about themselves. */
 export function pagesOf(plan: Plan): ScriptSummaries {
   return new Map([...scriptTexts(plan)].map(([path, text]) => [path, summarizeScript(text)]));
 }

@@ -1,4 +1,4 @@
-// Files of a bundle -> REVIEW.md, one page that colleagues tick, and review.sh, which checks the bundle.
+// Emits the REVIEW.md checklist and review.sh.
 
 import type { Plan } from '../../plan/ir.ts';
 import { toolPath } from '../../tools/tool.ts';
@@ -7,7 +7,7 @@ import type { EmittedFile } from '../scripts/script.ts';
 import type { Templates } from '../templates.ts';
 import { countLines, createReadingList } from './reading-list.ts';
 
-/** Takes the files of a bundle one at a time, and makes those for their review at the end. */
+/** Collects files as they are emitted, then generates the review files. */
 export function createReviewEmitter() {
   const reader = createReadingList();
   return {

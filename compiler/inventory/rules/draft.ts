@@ -51,7 +51,7 @@ export function markHostsLost<H extends Partial<Pick<Host, 'id' | 'state'>>>(
   return declared.map((host) => (host.state === null ? { ...host, state: 'alive' } : host));
 }
 
-/** Each host with the same key as an earlier one, with the first of them. */
+/** Pairs each duplicate with the first host that has the same key. */
 export function findDuplicates(
   hosts: readonly DraftHost[],
   keyOf: (host: DraftHost) => string | undefined,
@@ -97,7 +97,7 @@ export function listPossibleRecoveryHosts(draft: Draft): readonly DraftHost[] {
   return open ? draft.hosts.filter(({ mode }) => mode === 'server') : [];
 }
 
-/** The ids to choose from. No guess: a wrong one would cost a host. */
+/** Lists the ids instead of suggesting one, because a wrong guess could remove a healthy host. */
 export function listHostIds({ hosts }: Draft): string {
   const ids = hosts.flatMap(({ id }) => id ?? []);
   const more = ids.length > 12 ? ` and ${ids.length - 12} more` : '';

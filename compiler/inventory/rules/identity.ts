@@ -17,7 +17,6 @@ export const identityRules: readonly Rule[] = [
   checkLostOption,
 ];
 
-/** Ids are unique. */
 function checkUniqueIds(draft: Draft, report: Reporter): readonly Diagnostic[] {
   return findDuplicates(draft.hosts, ({ id }) => id).map(({ host, first, key }) =>
     report('INV020', ['hosts', host.index, 'id'], {
@@ -45,7 +44,6 @@ function checkUniqueMachineIds(draft: Draft, report: Reporter): readonly Diagnos
     );
 }
 
-/** --lost names hosts of the inventory. */
 function checkLostOption(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const ids = draft.hosts.map(({ id }) => id);
   // A host with an invalid id may be the one that is meant.
@@ -55,7 +53,7 @@ function checkLostOption(draft: Draft, report: Reporter): readonly Diagnostic[] 
     return [
       report('INV043', null, {
         what: '--lost names no host',
-        why: 'An empty variable looks like this. No host is declared lost by it.',
+        why: 'No host was marked as lost. The usual cause is an empty shell variable.',
         remedy: 'If hosts are lost, name them: --lost host-2,host-3.',
       }),
     ];
@@ -65,8 +63,8 @@ function checkLostOption(draft: Draft, report: Reporter): readonly Diagnostic[] 
     .map((id) =>
       report('INV042', null, {
         what: `--lost names "${id}", which is not in "hosts"`,
-        why: 'A plan can only contain hosts of the inventory.',
-        remedy: `Name hosts of the inventory, separated by commas: ${listHostIds(draft)}.`,
+        why: 'Only hosts in the inventory can be marked as lost.',
+        remedy: `Use a comma-separated list of these ids: ${listHostIds(draft)}.`,
       }),
     );
 }

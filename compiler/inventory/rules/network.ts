@@ -34,7 +34,7 @@ const portRoles = [
   ['etcdPeer', portLabels.etcdPeer],
 ] as const;
 
-/** No duplicate address in a host; hosts that share one differ in all ports and in directory. */
+/** Hosts may share an address only if their ports and data directories differ. */
 function checkUniqueAddresses(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const found: Diagnostic[] = [];
   const machines = new Map<string, Machine>();
@@ -84,7 +84,7 @@ interface Machine {
   readonly first: DraftHost;
   readonly listeners: Map<number, { readonly host: DraftHost; readonly role: PortRole }>;
   readonly homes: Map<string, DraftHost>;
-  /** By the directories above their data directories. */
+  /** Hosts keyed by each ancestor of their data directory. */
   readonly around: Map<string, DraftHost>;
 }
 
@@ -130,7 +130,7 @@ function checkSharedMachine(
     report('INV023', path, {
       what: `${hostLabel(host)} and ${hostLabel(machine.first)} share the machine at ${address}`,
       why: 'They fail together. If both are server hosts, the cluster loses two votes at once.',
-      remedy: 'If they run on one machine, nothing. Otherwise correct the address.',
+      remedy: 'Correct the address, unless they really do run on one machine.',
     }),
     ...(neighbour === undefined
       ? []
@@ -139,15 +139,14 @@ function checkSharedMachine(
             what:
               directory === neighbour.dataDirectory
                 ? `${hostLabel(host)} and ${hostLabel(neighbour)} share ${directory} at ${address}`
-                : `${directory} of ${hostLabel(host)} and ${neighbour.dataDirectory} of ${hostLabel(neighbour)} lie in each other at ${address}`,
-            why: 'Setting aside the etcd of one host would also set aside that of the other.',
+                : `${hostLabel(host)} (${directory}) and ${hostLabel(neighbour)} (${neighbour.dataDirectory}) have nested data directories at ${address}`,
+            why: "Moving one host's etcd data would also move the other's.",
             remedy: 'Give each host the data directory that its service mounts.',
           }),
         ]),
   ];
 }
 
-/** The three listeners of a host have three ports. */
 function checkDistinctPorts(draft: Draft, report: Reporter): readonly Diagnostic[] {
   return draft.hosts.flatMap((host) => {
     const found: Diagnostic[] = [];
@@ -168,7 +167,7 @@ function checkDistinctPorts(draft: Draft, report: Reporter): readonly Diagnostic
   });
 }
 
-/** Each address is that of one machine, as the others see it; in every spelling. */
+/** Each address must identify one machine to the other hosts. */
 function checkAddressRanges(draft: Draft, report: Reporter): readonly Diagnostic[] {
   return draft.hosts.flatMap((host) =>
     (host.addresses ?? []).flatMap((address, i) => {
@@ -180,12 +179,12 @@ function checkAddressRanges(draft: Draft, report: Reporter): readonly Diagnostic
           what: `${hostLabel(host)} has the ${kind} address ${address}`,
           why:
             code === 'INV028'
-              ? 'Every machine has such addresses, so another host that uses it reaches itself or nobody.'
-              : 'It does not belong to one machine.',
+              ? 'Other hosts cannot reliably reach it at this address.'
+              : 'This address does not identify a single machine.',
           remedy:
             code === 'INV028'
-              ? 'For a rehearsal on one machine, nothing. Otherwise use the address by which the other hosts reach it.'
-              : 'Use the address by which the other hosts reach it.',
+              ? 'Use an address that the other hosts can reach, unless this is a single-machine test cluster.'
+              : 'Use an address that the other hosts can reach.',
         }),
       ];
     }),

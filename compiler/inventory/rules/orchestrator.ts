@@ -32,7 +32,7 @@ function checkServiceNames(draft: Draft, report: Reporter): readonly Diagnostic[
         remedy: 'Set "service" to the name that "docker service ls" shows.',
       }),
     );
-  // SwarmKit finds services by their names in lower case, so names that differ only in it are the same.
+  // Swarm service names are case-insensitive.
   const twice = findDuplicates(draft.hosts, (host) => service(host)?.toLowerCase())
     // A duplicate id is already reported.
     .filter(({ host }) => host.service !== null || !ids.has(host.index))

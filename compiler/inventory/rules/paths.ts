@@ -24,7 +24,7 @@ export const pathRules: readonly Rule[] = [
   checkPathsAreFiles,
 ];
 
-/** No data directory is one of the system, or contains one. */
+/** A data directory must not be or contain a system directory. */
 function checkDataDirectories(draft: Draft, report: Reporter): readonly Diagnostic[] {
   return draft.hosts.flatMap((host) => {
     const found = findSystemDirectory(host.dataDirectory ?? '/none');
@@ -33,15 +33,15 @@ function checkDataDirectories(draft: Draft, report: Reporter): readonly Diagnost
     const how = isInside(directory, found) ? 'is in' : 'contains';
     return [
       report('INV051', ['hosts', host.index, 'dataDirectory'], {
-        what: `the data directory ${directory} of ${hostLabel(host)} ${found === directory ? 'is a directory of the system' : `${how} ${found} of the system`}`,
-        why: 'Scripts rename what is in a data directory, and change its owner.',
+        what: `the data directory ${directory} of ${hostLabel(host)} ${found === directory ? 'is a system directory' : `${how} the system directory ${found}`}`,
+        why: 'Scripts rename the contents of the data directory and change their owner.',
         remedy: 'Use the PGEDGE_DATA_DIR of the service, such as /data/pgedge/control-plane.',
       }),
     ];
   });
 }
 
-/** Every path of the inventory but the data directories. */
+/** Lists all configured paths except the data directories. */
 function listFilePaths({
   orchestrator,
   systemd,
@@ -78,7 +78,6 @@ function listRecoveryHostPaths({ swarm, recovery }: Pick<Draft, 'swarm' | 'recov
   ] as const;
 }
 
-/** Files are on a disk. */
 function checkPathsOnDisk(draft: Draft, report: Reporter): readonly Diagnostic[] {
   return listFilePaths(draft).flatMap(([path, value]) => {
     const found = findVirtualFilesystem(value);
@@ -86,14 +85,14 @@ function checkPathsOnDisk(draft: Draft, report: Reporter): readonly Diagnostic[]
     return [
       report('INV052', path, {
         what: `${path.join('.')} is ${value}, which is in ${found}`,
-        why: 'A device may never end, and what the kernel shows is gone after a restart.',
+        why: 'Reading a device can block forever, and virtual file systems do not survive a reboot.',
         remedy: 'Copy the file to a disk, and use its path there.',
       }),
     ];
   });
 }
 
-/** What scripts use is not in a directory that they rename. For snapshots in etcd/ see INV040. */
+/** Files must be outside the directories that scripts rename. INV040 covers snapshots in etcd/. */
 function checkPathsSurviveRecovery(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const here = new Set(listRecoveryHostPaths(draft).map(([path]) => path.join('.')));
   const starts = listPossibleRecoveryHosts(draft);
@@ -110,7 +109,7 @@ function checkPathsSurviveRecovery(draft: Draft, report: Reporter): readonly Dia
       return [
         report('INV053', path, {
           what: `${name} is in ${host.dataDirectory}/${part} of ${hostLabel(host)}`,
-          why: 'Scripts set this directory aside, and the file would no longer be at its path.',
+          why: 'The recovery renames this directory, so the path would stop working.',
           remedy: 'Copy it to another directory, and use its path there.',
         }),
       ];
@@ -119,7 +118,7 @@ function checkPathsSurviveRecovery(draft: Draft, report: Reporter): readonly Dia
   });
 }
 
-/** What names a file is not a directory: of data, of the system, or one that another path is in. */
+/** Detects file settings that are known to name a directory. */
 function checkPathsAreFiles(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const here = new Set(listRecoveryHostPaths(draft).map(([path]) => path.join('.')));
   const all = listFilePaths(draft).map(([path, value]) => ({ path, name: path.join('.'), value }));
@@ -137,7 +136,7 @@ function checkPathsAreFiles(draft: Draft, report: Reporter): readonly Diagnostic
         report('INV056', path, {
           what: `${name} is ${value}, which is a directory${inside === value ? '' : `: ${inside} is in it`}`,
           why: 'Scripts read a file at this path.',
-          remedy: 'Add the name of the file.',
+          remedy: 'Append the file name.',
         }),
       ];
     });

@@ -69,7 +69,7 @@ function checkRecoveryHostState(
   ];
 }
 
-/** There is a server host; if there is only one, a warning. */
+/** At least one server is required, and a single one earns a note. */
 function checkServerCount(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const voters = listVoters(draft);
   if (voters === null || voters.length === 0) return [];
@@ -79,22 +79,20 @@ function checkServerCount(draft: Draft, report: Reporter): readonly Diagnostic[]
       report('INV033', ['hosts'], {
         what: 'the inventory has no server host',
         why: 'Only server hosts count for quorum; without one there is nothing to recover.',
-        remedy:
-          'Set "mode" to the etcd_mode that GET /v1/hosts shows. Swarm managers are usually servers.',
+        remedy: 'Set "mode" to the etcd_mode that GET /v1/hosts shows.',
       }),
     ];
   }
   if (servers.length > 1) return checkClusterSize(servers.length, report);
   return [
     report('INV041', ['hosts'], {
-      what: `${servers[0]} is the only server host: N=1, quorum 1`,
-      why: 'If it is lost, the quorum and all data in etcd are lost.',
-      remedy: 'Schedule the snapshot script and keep its files on another machine.',
+      what: `${servers[0]} is the only server host`,
+      why: 'Losing it loses all etcd data.',
+      remedy: 'Schedule backups and copy them to another machine.',
     }),
   ];
 }
 
-/** Worth a word, and no mistake. */
 function checkClusterSize(servers: number, report: Reporter): readonly Diagnostic[] {
   const quorum = Math.floor(servers / 2) + 1;
   const spare = servers - quorum;
@@ -102,10 +100,9 @@ function checkClusterSize(servers: number, report: Reporter): readonly Diagnosti
     servers % 2 === 0
       ? [
           report('INV054', ['hosts'], {
-            what: `${servers} server hosts are an even number: N=${servers}, quorum ${quorum}`,
-            why: `The quorum survives the loss of ${spare}, as with ${servers - 1} server hosts.`,
-            remedy:
-              'Nothing now. For the next host, consider a client host, or one server host more.',
+            what: `the cluster has an even number of server hosts (${servers}, with a quorum of ${quorum})`,
+            why: `It tolerates the loss of ${spare}, no more than a cluster of ${servers - 1}.`,
+            remedy: 'No action is required. Consider moving to an odd number.',
           }),
         ]
       : [];
@@ -113,9 +110,9 @@ function checkClusterSize(servers: number, report: Reporter): readonly Diagnosti
   return [
     ...even,
     report('INV055', ['hosts'], {
-      what: `${servers} server hosts are more than 7`,
+      what: `the cluster has ${servers} server hosts; at most 7 are recommended`,
       why: `Every write waits for ${quorum} of them.`,
-      remedy: 'Nothing now. More hosts can be client hosts.',
+      remedy: 'No action is required. Add further hosts in client mode.',
     }),
   ];
 }
@@ -133,13 +130,9 @@ function checkQuorumLost(draft: Draft, report: Reporter): readonly Diagnostic[] 
     const absent = quorum.lost.length === 0 ? 'the lost hosts' : quorum.lost.join(', ');
     return [
       report('INV034', ['hosts'], {
-        what: `by the number of hosts, the quorum is not lost: ${quorum.words}`,
-        why:
-          'Then the API works, and a recovery would discard the writes since the snapshot. So this is ' +
-          'compiled as before an incident, for every possible recovery host.',
-        remedy:
-          `Start ${absent}. A host that still has its disk rejoins automatically. If the API does not ` +
-          'answer, a host that runs may have no vote because it has just joined: run triage.sh on each host.',
+        what: `the declared losses do not require a recovery. ${quorum.words}`,
+        why: 'The API should still work, and a restore would discard writes made since the snapshot. A pre-incident bundle is compiled instead, covering every possible recovery host.',
+        remedy: `Start ${absent}. A host that still has its disk rejoins automatically. If the API is down anyway, a running host may still be a non-voting learner: run triage.sh on each host.`,
       }),
     ];
   }
@@ -147,7 +140,7 @@ function checkQuorumLost(draft: Draft, report: Reporter): readonly Diagnostic[] 
   if (chooseRecoveryHost({ hosts: voters, recovery: { host: null } }) !== null) return [];
   return [
     report('INV035', ['hosts'], {
-      what: `no server host is alive or replaced: ${quorum.words}`,
+      what: `no server host is alive or replaced. ${quorum.words}`,
       why: 'The recovery starts on a server host that is available.',
       remedy:
         'Replace one with a new machine (same address, id and data directory) and declare it ' +

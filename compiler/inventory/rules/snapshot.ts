@@ -18,7 +18,6 @@ export const snapshotRules: readonly Rule[] = [
   checkBackupEncryption,
 ];
 
-/** The snapshot source fits the path and the SHA-256. */
 function checkSnapshotSource(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const { source, path, sha256 } = draft.recovery.snapshot ?? {};
   const at = (key: string) => ['recovery', 'snapshot', key];
@@ -84,7 +83,7 @@ function checkTotalLoss(draft: Draft, report: Reporter): readonly Diagnostic[] {
   return found;
 }
 
-/** The snapshot is not in the directory that the restore sets aside. */
+/** The snapshot must be outside the directory that the restore renames. */
 function checkSnapshotLocation(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const path = draft.recovery.snapshot?.path;
   if (typeof path !== 'string') return [];
@@ -95,7 +94,7 @@ function checkSnapshotLocation(draft: Draft, report: Reporter): readonly Diagnos
   return [
     report('INV040', ['recovery', 'snapshot', 'path'], {
       what: `the snapshot is in ${host.dataDirectory}/etcd of ${hostLabel(host)}`,
-      why: 'The restore sets this directory aside first.',
+      why: 'The restore renames this directory first.',
       remedy:
         'For the data of the host itself, use source "salvage". Otherwise copy the file to another directory.',
     }),

@@ -235,7 +235,7 @@ test('a bundle is never written into another one, of any kind and by any way', a
   await write(join(place, 'early'), early);
   symlinkSync('one', join(place, 'link'));
   for (const target of ['one/inside', 'one/undo/deep/er', 'early/s-1', 'early/new', 'link/new']) {
-    expect(await write(join(place, target), two)).toMatch(/^BUN006 this is inside of the bundle /);
+    expect(await write(join(place, target), two)).toMatch(/^BUN006 this is inside the bundle /);
   }
   expect(await write(join(place, 'one'))).toBe('unchanged');
   expect(await write(join(place, 'next'), two)).toBe('written');
@@ -332,8 +332,8 @@ describe('compared', () => {
     for (const { path } of one) chmodSync(join(target(), path), 0o777);
     const first = one[2]?.path;
     expect(found()).toEqual([
-      'BUN013 executable, but no script or tool: plan.json, inventory.json, before/alerts.yml and 4 more',
-      `BUN013 can be changed by every user: plan.json, inventory.json, ${first} and ${one.length - 3} more`,
+      'BUN013 unexpectedly executable: plan.json, inventory.json, before/alerts.yml and 4 more',
+      `BUN013 world-writable: plan.json, inventory.json, ${first} and ${one.length - 3} more`,
     ]);
   });
 

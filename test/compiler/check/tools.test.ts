@@ -4,8 +4,8 @@ import { join, relative } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { checkSyntax } from '../../../compiler/check/bash.ts';
 import { checkScripts } from '../../../compiler/check/check.ts';
+import { findShellcheckProblem } from '../../../compiler/check/find-shellcheck.ts';
 import { lintScripts } from '../../../compiler/check/shellcheck.ts';
-import { unusable } from '../../../compiler/check/tool.ts';
 
 const good = '#!/usr/bin/env bash\nprintf \'%s\\n\' "$1"\n';
 let folder = '';
@@ -43,7 +43,7 @@ test('the bash of macOS does not judge the scripts, and the result says so', asy
   const checks = { enabled: true, shellcheck: null, required: true, progress: () => {} };
   const { linter, diagnostics } = await checkScripts(folder, ['good.sh'], checks);
   expect(diagnostics).toEqual([]);
-  expect(linter.unchecked).toMatch(/^"bash -n" was left out: bash 3\.2 of this machine/u);
+  expect(linter.unchecked).toMatch(/^skipped "bash -n": found bash 3\.2 of this machine/u);
 });
 
 test('without ShellCheck one line says so, and the wait for a download is short and comes once', async () => {
@@ -133,7 +133,7 @@ describe('a ShellCheck that is named', () => {
     ['is a directory', () => folder, /it is not a file/u],
     ['is not executable', () => join(folder, 'good.sh'), /it is not executable/u],
   ])('%s: this is known before anything is written', async (_, given, want) => {
-    expect(await unusable(given())).toMatch(want);
+    expect(await findShellcheckProblem(given())).toMatch(want);
     const { linter } = await lintScripts(folder, ['good.sh'], { given: given() });
     expect(linter).toMatchObject({ found: false, because: expect.stringMatching(want) });
   });

@@ -51,7 +51,7 @@ describe('plan compile', () => {
     // The inventory of a bundle has no such default.
     const again = plan(['compile', 'acme/inventory.json', ...args], { cwd: folder });
     expect(again.status).toBe(2);
-    expect(again.stderr).toContain('error[BUN006]: this is inside of the bundle ');
+    expect(again.stderr).toContain('error[BUN006]: this is inside the bundle ');
     expect(readdirSync(join(folder, 'acme'))).not.toContain('acme');
     const here = plan(['compile', 'inventory.json', ...args], { cwd: folder });
     expect(here.stdout).toMatch(/^acme: \d+ scripts, \d+ files, unchanged$/mu);
@@ -103,7 +103,9 @@ test('release and commit are in the bundle: in the plan, and where people begin 
   rmSync(join(place, 'dist/commit'));
   const other = plan(check);
   expect(other.status).toBe(1);
-  expect(other.stderr).toContain(`error[BUN020]: versioned was compiled by an earlier release`);
+  expect(other.stderr).toContain(
+    `error[BUN020]: versioned was not compiled from this inventory by an earlier release`,
+  );
   expect(other.stderr).toContain(`(${version}, `);
   expect(other.stderr).toContain('1 error, 0 warnings.');
 });
@@ -114,7 +116,7 @@ describe('plan validate', () => {
       status: 0,
       stdout:
         'undeclared.json: valid; cluster acme, 5 server hosts, 1 client host\n' +
-        'N=5, quorum 3; no losses declared, lost with 3 or more\n',
+        'No losses declared: 5 servers, 3 are required for quorum\n',
       stderr: '',
     });
   });
@@ -127,7 +129,9 @@ describe('plan validate', () => {
         '  1 | {"cluster": "A",\n' +
         '    |             ^^^\n',
     );
-    expect(ran.stderr).toMatch(/\n3 errors, 0 warnings\. "plan explain INV008" says more\.\n$/u);
+    expect(ran.stderr).toMatch(
+      /\n3 errors, 0 warnings\. Run "plan explain INV008" says more\.\n$/u,
+    );
   });
 
   test('the quorum is kept, a host of --lost is unknown, a warning with --strict', () => {
@@ -142,9 +146,9 @@ describe('plan validate', () => {
 describe('plan quorum', () => {
   test('before an incident, with losses, and kept', () => {
     expect(plan(['quorum', 'undeclared.json']).stdout).toBe(
-      'N=5, quorum 3; no losses declared, lost with 3 or more\n' +
+      'No losses declared: 5 servers, 3 are required for quorum\n' +
         'server hosts: s-1, s-2, s-3, s-4, s-5\n' +
-        'The quorum survives the loss of 2 server hosts.\n',
+        'The cluster tolerates the loss of 2 server hosts.\n',
     );
     const ran = plan(['quorum', 'undeclared.json', '--lost', 's-1,s-2,s-4']);
     expect(ran).toMatchObject({ status: 0, stderr: '' });
@@ -174,9 +178,7 @@ describe('plan explain', () => {
     const { status, stdout } = plan(['explain']);
     expect(status).toBe(0);
     expect(stdout.split('\n')).toHaveLength(Object.keys(codes).length + 1);
-    expect(stdout).toContain(
-      'INV034   warning  quorum is not lost, by the number of server hosts\n',
-    );
+    expect(stdout).toContain('INV034   warning  the declared losses leave quorum intact\n');
   });
 
   test('a code in any case, as text and as data', () => {
@@ -227,7 +229,7 @@ describe('--format', () => {
     expect(lines[0]).toBe(
       '::error file=a%2Cb%3Ac%25.json,line=1,col=13,endLine=1,endColumn=15,' +
         'title=INV008%3A cluster is "A"::cluster is "A"%0Awhy: It must be 1 to 40 lower-case ' +
-        'letters, digits and hyphens, no hyphen first or last.%0Ado: Use the name from the ' +
+        'letters, digits and hyphens, no hyphen first or last.%0Afix: Use the name from the ' +
         'running system. Names of another form are not supported.',
     );
     const good = plan(['validate', 'alone.json', '--format', 'github']);

@@ -9,12 +9,12 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { lintScripts } from '../../../compiler/check/shellcheck.ts';
 import { buildCommandModel } from '../../../compiler/cli/command-model.ts';
 import { bash, fish, zsh } from '../../../compiler/cli/completion-scripts.ts';
-import { manual } from '../../../compiler/cli/manual.ts';
-import { program } from '../../../compiler/cli/program.ts';
+import { renderManPage } from '../../../compiler/cli/manual.ts';
+import { createProgram } from '../../../compiler/cli/program.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
-const surface = buildCommandModel(program());
+const surface = buildCommandModel(createProgram());
 const names = surface.commands.map(({ name }) => name);
 let place = '';
 
@@ -143,7 +143,7 @@ describe('zsh', () => {
 });
 
 describe('the manual page', () => {
-  const page = manual(surface);
+  const page = renderManPage(surface);
 
   test('has every command and option, and what every value is', () => {
     for (const { usage, options, arguments: given } of surface.commands) {

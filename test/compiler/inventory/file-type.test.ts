@@ -19,13 +19,13 @@ test.each<readonly [string, string, string, string]>([
     'an answer of the API',
     JSON.stringify({ hosts: [host] }),
     'my hosts',
-    "an answer of GET /v1/hosts, not an inventory|Use: plan init --from-hosts 'my hosts'",
+    "a GET /v1/hosts response, not an inventory|Use: plan init --from-hosts 'my hosts'",
   ],
   [
     'an old answer of the API',
     JSON.stringify([host]),
     'f',
-    'an answer of GET /v1/hosts, not an inventory|Use: plan init --from-hosts f',
+    'a GET /v1/hosts response, not an inventory|Use: plan init --from-hosts f',
   ],
   [
     'a stack file',

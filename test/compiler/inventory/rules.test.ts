@@ -356,7 +356,7 @@ describe('paths', () => {
   test.each([
     ['\u00a0', 'a non-breaking space (U+00A0)'],
     ['\u3000', 'an ideographic space (U+3000)'],
-    ['\u2003', 'a space that is not the one on the keyboard (U+2003)'],
+    ['\u2003', 'a non-ASCII space (U+2003)'],
     ['\u200b', 'a zero-width space (U+200B)'],
     ['\u3164', 'an invisible character (U+3164)'],
     ['\ufe0f', 'an invisible character (U+FE0F)'],

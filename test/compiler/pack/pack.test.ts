@@ -24,7 +24,7 @@ import { deliverBundle } from '../../../compiler/bundle/deliver.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { writeArchive } from '../../../compiler/pack/archive.ts';
 import { packBundle } from '../../../compiler/pack/pack.ts';
-import { type Entry, endOfArchive, entryBlocks, isSafe } from '../../../compiler/pack/tar.ts';
+import { type Entry, endOfArchive, entryBlocks, isSafePath } from '../../../compiler/pack/tar.ts';
 import { verifyBundle } from '../../../compiler/pack/verify.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
 import { withDigest } from '../../../compiler/plan/digest.ts';
@@ -284,7 +284,7 @@ describe.each([
     return diffBundles(before, after);
   };
 
-  test('is as compiled, as reviewed and the same, without the scripts of the others', async () => {
+  test('is as compiled, as reviewed and the same, excluding scripts for the others', async () => {
     expect(await check()).toMatchObject({ exit: 0, diff: '', delivered: { absent } });
     expect(await reviewBundle(on, null)).toMatchObject({ exit: 0, result: { absent } });
     for (const other of [directory, on, ...(world === lost ? [join(on, 'plan.json')] : [])]) {
@@ -292,7 +292,7 @@ describe.each([
         const difference = await compared(...sides);
         expect(difference).toMatchObject({ same: true, absent });
         expect(formatDiff(difference)).toBe(
-          `No difference, without the scripts of ${absent.join(', ')}.\n`,
+          `No difference, excluding scripts for ${absent.join(', ')}.\n`,
         );
       }
     }
@@ -306,7 +306,7 @@ describe.each([
     const difference = await compared(directory, on);
     expect(difference.scripts).toMatchObject([{ what: 'removed', name: undo }]);
     expect(formatDiff(difference)).toContain(
-      `\nCompared without the scripts of ${absent.join(', ')}.\n`,
+      `\nCompared without the scripts for ${absent.join(', ')}.\n`,
     );
   });
 });
@@ -366,7 +366,7 @@ describe('plan verify', () => {
     ['a long path that leaves', () => archive(named(`acme/${'../'.repeat(60)}a`))],
     ['two folders', () => archive(good, named('other/a'))],
     ['a file in no folder', () => archive(named('a'))],
-    ['a path that is there twice', () => archive(good, good)],
+    ['a path that appears twice', () => archive(good, good)],
     ['a link', () => gzipSync(Buffer.concat([retyped('2'), endOfArchive]))],
     ['a hard link', () => gzipSync(Buffer.concat([retyped('1'), endOfArchive]))],
     ['a device', () => gzipSync(Buffer.concat([retyped('3'), endOfArchive]))],
@@ -417,8 +417,8 @@ describe('plan verify', () => {
   }
 
   test('names that are accepted', () => {
-    expect(['a', 'a/b.sh', 'a b'].map(isSafe)).toEqual([true, true, true]);
-    expect(['', '.', 'a/..', 'a\\b', 'a\u202eb', '/a', 'a/'].some(isSafe)).toBe(false);
+    expect(['a', 'a/b.sh', 'a b'].map(isSafePath)).toEqual([true, true, true]);
+    expect(['', '.', 'a/..', 'a\\b', 'a\u202eb', '/a', 'a/'].some(isSafePath)).toBe(false);
   });
 });
 

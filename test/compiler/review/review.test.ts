@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { digestLines, reviewBundle, reviewWords } from '../../../compiler/review/review.ts';
+import { formatDigests, formatReview, reviewBundle } from '../../../compiler/review/review.ts';
 import { inventoryOf } from '../world.ts';
 import {
   edit,
@@ -35,11 +35,11 @@ async function known(): Promise<string> {
   const { result } = await reviewBundle(pristine, null);
   if (result === null) throw new Error('no result');
   const file = join(place, 'known.txt');
-  writeFileSync(file, `# reviewed by two\n\n${digestLines(result)}`);
+  writeFileSync(file, `# reviewed by two\n\n${formatDigests(result)}`);
   return file;
 }
 
-test('a bundle as it was compiled has nothing new, and every page and function a digest', async () => {
+test('a bundle as it was not compiled from this inventory has nothing new, and every page and function a digest', async () => {
   const { exit, diagnostics, result } = await reviewBundle(bundle, await known());
   expect([exit, diagnostics]).toEqual([0, []]);
   expect(result?.scripts).toBe(scripts.length);
@@ -56,7 +56,7 @@ test.each(['recover.sh', 'triage.sh', 'review.sh'])('%s: a change is new', async
   const { exit, diagnostics, result } = await reviewBundle(bundle, before);
   expect([exit, diagnostics]).toEqual([1, []]);
   expect(result?.fresh?.map(({ name }) => name)).toEqual([`file ${path}`]);
-  if (result !== null) expect(reviewWords(result, before)).toMatch(/^ {2}file \S+: \d+ lines$/mu);
+  if (result !== null) expect(formatReview(result, before)).toMatch(/^ {2}file \S+: \d+ lines$/mu);
 });
 
 test('a recovery script that has lost its form is new, too', async () => {
@@ -160,7 +160,7 @@ test('a function that is new names the scripts that carry it', async () => {
     expect.objectContaining({ name: `function ${name}`, scripts: [...carriers].sort() }),
   ]);
   if (result === null) return;
-  const words = reviewWords(result, 'known.txt');
+  const words = formatReview(result, 'known.txt');
   expect(words).toContain(`function ${name}: `);
   expect(words).toContain(`in ${carriers.length} scripts: `);
   rmSync(changed, { recursive: true });
@@ -171,7 +171,7 @@ describe('could not', () => {
     ['nothing there', () => join(place, 'nowhere'), null, 'REV001'],
     ['no bundle', () => place, null, 'REV001'],
     ['a file', () => join(bundle, 'plan.json'), null, 'REV001'],
-    ['known digests that are not there', () => bundle, 'nowhere.txt', 'BUN001'],
+    ['known digests that are missing', () => bundle, 'nowhere.txt', 'BUN001'],
     ['known digests that are none', () => bundle, 'wrong.txt', 'REV006'],
   ])('%s', async (_, directory, file, code) => {
     writeFileSync(join(place, 'wrong.txt'), `${'a'.repeat(63)}  page x\n`);

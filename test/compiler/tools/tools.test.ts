@@ -9,11 +9,15 @@ import { readPlan } from '../../../compiler/plan/read.ts';
 import { readElf } from '../../../compiler/tools/elf.ts';
 import {
   asPlanned,
+  findPlannedTools,
   inspectTools,
-  plannedTools,
   toolFiles,
 } from '../../../compiler/tools/inspect.ts';
-import { isUsable, searched, versionOf } from '../../../compiler/tools/version.ts';
+import {
+  detectVersion,
+  isSupportedVersion,
+  readEmbeddedVersion,
+} from '../../../compiler/tools/version.ts';
 import { planOf } from '../world.ts';
 import { commandHere, directoryOf, elsewhere, program, release } from './programs.ts';
 
@@ -59,7 +63,7 @@ describe('what is found', () => {
 
   test('a program for this machine is run once', () => {
     const here = process.arch === 'arm64' ? 'arm64' : 'amd64';
-    expect(versionOf('jq', here, commandHere('jq'))).toMatchObject({ ran: true });
+    expect(detectVersion('jq', here, commandHere('jq'))).toMatchObject({ ran: true });
   });
 });
 
@@ -146,12 +150,12 @@ test('a damaged file is never read beyond its end', () => {
 });
 
 test('versions', () => {
-  expect(isUsable('etcd', '3.6.0')).toBe(true);
-  expect(isUsable('etcd', '4.6.0')).toBe(false);
-  expect(isUsable('jq', '1.10')).toBe(true);
-  expect(isUsable('jq', '2.0')).toBe(true);
+  expect(isSupportedVersion('etcd', '3.6.0')).toBe(true);
+  expect(isSupportedVersion('etcd', '4.6.0')).toBe(false);
+  expect(isSupportedVersion('jq', '1.10')).toBe(true);
+  expect(isSupportedVersion('jq', '2.0')).toBe(true);
   const replaced = '\tdep\tgo.etcd.io/etcd/api/v3\tv3.6.5\n\t=>\t../api\t(devel)\t\n';
-  expect(searched('etcdctl', program(replaced))).toBe('3.6.5');
+  expect(readEmbeddedVersion('etcdctl', program(replaced))).toBe('3.6.5');
 });
 
 describe('the plan and its tools', () => {
@@ -161,12 +165,16 @@ describe('the plan and its tools', () => {
     const { tools } = inspectTools(directoryOf({ ...release }));
     const planned = asPlanned(tools);
     const root = directoryOf(prefixed(`tools/${elsewhere}/`));
-    expect(plannedTools(root, planned).diagnostics).toEqual([]);
-    expect(plannedTools(join(root, 'tools'), planned).diagnostics).toEqual([]);
+    expect(findPlannedTools(root, planned).diagnostics).toEqual([]);
+    expect(findPlannedTools(join(root, 'tools'), planned).diagnostics).toEqual([]);
     writeFileSync(join(root, `tools/${elsewhere}/etcd`), program('other'));
-    expect(plannedTools(root, planned).diagnostics.map(({ code }) => code)).toEqual(['TOOL009']);
+    expect(findPlannedTools(root, planned).diagnostics.map(({ code }) => code)).toEqual([
+      'TOOL009',
+    ]);
     rmSync(join(root, `tools/${elsewhere}/etcd`));
-    expect(plannedTools(root, planned).diagnostics.map(({ code }) => code)).toEqual(['TOOL009']);
+    expect(findPlannedTools(root, planned).diagnostics.map(({ code }) => code)).toEqual([
+      'TOOL009',
+    ]);
   });
 
   test('a file that changes after it was checked is not carried', () => {
@@ -174,7 +182,7 @@ describe('the plan and its tools', () => {
     const { tools } = inspectTools(root);
     expect([...toolFiles(tools)].map(({ path }) => path)).toContain(`tools/${elsewhere}/etcd`);
     writeFileSync(join(root, 'etcd'), program('other'));
-    expect(() => [...toolFiles(tools)]).toThrow('was changed in the meantime');
+    expect(() => [...toolFiles(tools)]).toThrow('changed while it was being packed');
   });
 
   test('plan.json without tools does not mention them; tools out of order are refused', () => {

@@ -1,4 +1,4 @@
-// Where ShellCheck is: as given, on the PATH, or the one of the npm wrapper, which may download it.
+// Locates ShellCheck: the given path, the PATH, or the npm wrapper, which may download it.
 
 import {
   accessSync,
@@ -15,9 +15,8 @@ import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { runProcess } from '../io/process.ts';
 
-/** A ShellCheck that runs. */
 export interface Tool {
-  /** How people know it. */
+  /** The name shown to the user. */
   readonly from: string;
   readonly command: string;
   readonly version: string;
@@ -26,28 +25,31 @@ export interface Tool {
 type Candidate = Omit<Tool, 'version'>;
 
 /** The oldest release that the scripts are tested with. */
-const oldest = [0, 8] as const;
+const minVersion = [0, 8] as const;
 
 const startLimit = 30_000;
 
-/** A ShellCheck that runs, or why there is none. If it is required, a download may take a minute. */
-export async function findTool(given: string | null, isRequired = false): Promise<Tool | string> {
+/** Returns a working ShellCheck, or the reasons why none was found. */
+export async function findShellcheck(
+  given: string | null,
+  isRequired = false,
+): Promise<Tool | string> {
   const reasons: string[] = [];
-  for (const candidate of await candidates(given)) {
-    const tool = typeof candidate === 'string' ? candidate : await tried(candidate);
+  for (const candidate of await listCandidates(given)) {
+    const tool = typeof candidate === 'string' ? candidate : await probeVersion(candidate);
     if (typeof tool !== 'string') return tool;
     reasons.push(tool);
   }
   if (given !== null) return reasons.join('; ');
   const downloaded = await download(isRequired);
   if (downloaded !== null) return downloaded;
-  reasons.push('there is no ShellCheck here, and none could be downloaded');
-  return `${reasons.join('; ')} ("plan explain CHK010" says where to get one)`;
+  reasons.push('ShellCheck is not installed and could not be downloaded');
+  return `${reasons.join('; ')} (see "plan explain CHK010")`;
 }
 
 /**
- * The program that the npm package "shellcheck" downloads, or null. Behind a firewall this only takes time:
- * so without need it takes 5 s at most, and is not tried again on the same day.
+ * Has the npm wrapper download ShellCheck. That hangs behind a firewall, so an optional download
+ * gets 5 seconds, once a day.
  */
 async function download(isRequired: boolean): Promise<Tool | null> {
   const folder = wrapperFolder();
@@ -57,32 +59,29 @@ async function download(isRequired: boolean): Promise<Tool | null> {
   if (!isRequired && Date.now() - last < 86_400_000) return null;
   const args = [join(folder, 'shellcheck.js'), '--version'];
   await runProcess(process.execPath, args, { cwd: folder, timeoutMs: isRequired ? 60_000 : 5_000 });
-  const tool = await tried(wrapped(folder));
+  const tool = await probeVersion(npmCandidate(folder));
   if (typeof tool !== 'string') return tool;
   try {
     rmSync(failed, { force: true });
     closeSync(openSync(failed, 'wx'));
   } catch {
-    // Without a directory for it, the next run waits again.
+    // Without the marker, the next run simply tries again.
   }
   return null;
 }
 
-/**
- * Why a ShellCheck that was named cannot be one: there is no such file, or it cannot be run. Null if it
- * can. Nothing is started.
- */
-export async function unusable(given: string): Promise<string | null> {
-  const [found] = await candidates(given);
+/** Returns why the given ShellCheck cannot be executed, or null. Does not run it. */
+export async function findShellcheckProblem(given: string): Promise<string | null> {
+  const [found] = await listCandidates(given);
   return typeof found === 'string' ? found : null;
 }
 
-/** A path is relative to where the user stands; a name is looked up on the PATH. */
-async function candidates(given: string | null): Promise<readonly (Candidate | string)[]> {
+/** Paths resolve against the working directory, and bare names against the PATH. */
+async function listCandidates(given: string | null): Promise<readonly (Candidate | string)[]> {
   const { which } = await import('zx/core');
   if (given !== null) {
     const path = given.includes('/') ? resolve(given) : await which(given, { nothrow: true });
-    const problem = path === null ? 'it is not on the PATH' : obstacle(path);
+    const problem = path === null ? 'it is not on the PATH' : findExecutableProblem(path);
     if (path === null || problem !== null) return [`${given}: ${problem}`];
     return [{ from: given, command: path }];
   }
@@ -91,11 +90,11 @@ async function candidates(given: string | null): Promise<readonly (Candidate | s
   const system = onPath.filter((path) => !realpathSync(path).endsWith('.js'));
   const named = system.map((path) => ({ from: path, command: resolve(path) }));
   const folder = wrapperFolder();
-  const isThere = folder !== null && existsSync(wrapped(folder).command);
-  return isThere ? [...named, wrapped(folder)] : named;
+  const isThere = folder !== null && existsSync(npmCandidate(folder).command);
+  return isThere ? [...named, npmCandidate(folder)] : named;
 }
 
-function obstacle(path: string): string | null {
+function findExecutableProblem(path: string): string | null {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found === undefined) return 'there is no such file';
   if (!found.isFile()) return 'it is not a file';
@@ -107,12 +106,12 @@ function obstacle(path: string): string | null {
   }
 }
 
-function wrapped(folder: string): Candidate {
+function npmCandidate(folder: string): Candidate {
   const command = process.env.SHELLCHECKJS_BIN ?? join(folder, 'shellcheck');
   return { from: 'the npm package shellcheck', command };
 }
 
-/** Where the npm package has its wrapper, and puts the program. */
+/** Returns the npm package's bin directory, which is also its download location. */
 function wrapperFolder(): string | null {
   try {
     const main = fileURLToPath(import.meta.resolve('shellcheck'));
@@ -123,19 +122,19 @@ function wrapperFolder(): string | null {
   }
 }
 
-async function tried(candidate: Candidate): Promise<Tool | string> {
+async function probeVersion(candidate: Candidate): Promise<Tool | string> {
   const { from, command } = candidate;
-  const said = await runProcess(command, ['--version'], {
+  const output = await runProcess(command, ['--version'], {
     cwd: dirname(command),
     timeoutMs: startLimit,
   });
-  const version = /^version: (.+)$/mu.exec(said.stdout)?.[1];
+  const version = /^version: (.+)$/mu.exec(output.stdout)?.[1];
   if (version === undefined) {
-    return `${from}: ${said.failure ?? said.firstLine ?? 'it does not print a version'}`;
+    return `${from}: ${output.failure ?? output.firstLine ?? 'it does not print a version'}`;
   }
   const [major = 0, minor = 0] = version.split('.').map(Number);
-  if (major < oldest[0] || (major === oldest[0] && minor < oldest[1])) {
-    return `${from}: version ${version} is older than ${oldest.join('.')}`;
+  if (major < minVersion[0] || (major === minVersion[0] && minor < minVersion[1])) {
+    return `${from}: version ${version} is older than ${minVersion.join('.')}`;
   }
   return { ...candidate, version };
 }
