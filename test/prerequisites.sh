@@ -5,6 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # command=package, as Debian names it
 needed=(
+  age=age
   awk=mawk
   chromium=chromium
   curl=curl
@@ -18,6 +19,7 @@ needed=(
   script=bsdutils
   shellcheck=shellcheck
   shfmt=shfmt
+  ssh-keygen=openssh-client
   zsh=zsh
 )
 packages=()

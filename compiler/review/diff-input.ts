@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { manifestName, signatureName } from '../bundle/bundle.ts';
 import { mapScriptHosts, type ScriptHosts } from '../bundle/detect.ts';
-import { isDirectory, isFile, listFiles } from '../bundle/tree.ts';
+import { exists, isDirectory, isFile, listFiles } from '../bundle/tree.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { createScriptEmitter } from '../emit/scripts/script.ts';
 import { loadTemplates } from '../emit/templates.ts';
@@ -71,8 +71,9 @@ function sideOfBundle(bundle: OpenBundle): DiffInput | readonly Diagnostic[] {
       scripts.set(path, () => readRecoveryScript(bundle, path));
     }
     // Hash the file itself, which may not match SHA256SUMS.
-    if (!scripts.has(path))
-      files.set(path, isFile(place) ? sha256(readFileSync(place)) : 'missing');
+if (!scripts.has(path) && exists(place)) {
+files.set(path, isFile(place) ? sha256(readFileSync(place)) : 'not a regular file');
+}
   }
   if (refused.length > 0) return refused;
   const hosts = new Map([...plans].flatMap(([folder, plan]) => [...mapScriptHosts(plan, folder)]));

@@ -104,7 +104,7 @@ test('--lost declares losses, and a plan of them is emitted again', () => {
   const file = inventory('undeclared', { servers: ['-', '-', '-'] });
   const out = join(place, 'lost');
   const ran = plan(['compile', file, '--lost', 's-2,s-3', '--out', out, '--no-lint']);
-  expect(ran.stdout).toContain('lost 2, alive 1 < 2: lost');
+  expect(ran.stdout).toContain('Quorum lost: 1 of 3 servers is up');
   expect(existsSync(join(out, '01-prepare-on-s-1.sh'))).toBe(true);
   const unknown = plan(['compile', file, '--lost', 's-9', '--out', join(place, 'no'), '--no-lint']);
   expect(unknown.status).toBe(1);
@@ -221,7 +221,7 @@ describe('ShellCheck', () => {
     const ran = plan(args, { env: bare() });
     expect(ran.status).toBe(0);
     expect(ran.stderr).toBe('');
-    expect(ran.stdout).toMatch(/^NOT LINTED: there is no ShellCheck here.*CHK010/mu);
+    expect(ran.stdout).toMatch(/^NOT LINTED: ShellCheck is not installed/mu);
     const said = JSON.parse(plan([...args, '--json'], { env: bare() }).stdout);
     expect(said.result).toMatchObject({ linted: false, lint: { found: false } });
   });
@@ -279,7 +279,7 @@ describe('explain and schema', () => {
     expect(ran.stdout).toContain(
       '6.1d  Get the join token\n      if-needed/03-join-on-s-2.sh on s-2 (if-needed)',
     );
-    expect(ran.stdout).toContain('7.1a  Stop the lost client host\n      left out: no client host');
+    expect(ran.stdout).toContain('7.1a  Stop the lost client host\n      skipped: no client host');
   });
 
   test('the schema is the committed one', () => {

@@ -273,8 +273,8 @@ describe('errors of the operating system', () => {
         spawnSync('ln', ['-s', join(place, name), join(folder, name)]);
     }
     for (const name of readdirSync(join(folder, 'dist'))) {
-      if (!name.startsWith('inspect-')) continue;
-      const broken = 'export function validate() { throw new TypeError("oops"); }\n';
+      if (!name.startsWith('validate-')) continue;
+      const broken = 'export function validateInventoryFile() { throw new TypeError("oops"); }\n';
       writeFileSync(join(folder, 'dist', name), broken);
     }
     const args = ['validate', 'inventory.json', ...(form === '' ? [] : [form])];

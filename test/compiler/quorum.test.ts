@@ -137,9 +137,9 @@ describe('chooseRecovery', () => {
       'order',
       servers('alive', 'alive', 'lost', 'lost', 'lost'),
       none,
-      /^the first .* in the order of ids, and not by what it holds; run triage\.sh/u,
+      /^the first .* by id; run triage\.sh/u,
     ],
-    ['replaced', servers('gone', 'replaced'), none, /new machine/u],
+    ['replaced', servers('gone', 'replaced'), none, /replacement machine/u],
   ])('says how and why: %s', (chosen, hosts, recovery, because) => {
     const choice = chooseRecoveryHost({ hosts, recovery });
     expect(choice?.chosen).toBe(chosen);

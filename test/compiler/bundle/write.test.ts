@@ -172,7 +172,7 @@ describe('never taken, and left as it is', () => {
         mkdirSync(target());
         writeFileSync(join(target(), 'thesis.txt'), 'mine');
       },
-      /^BUN002 .* holds thesis\.txt and is not a bundle$/,
+      /^BUN002 .* contains thesis\.txt and is not a bundle$/,
     ],
     [
       'a directory with files and a SHA256SUMS of its own',
@@ -187,7 +187,7 @@ describe('never taken, and left as it is', () => {
     [
       'a directory with empty folders',
       () => mkdirSync(join(target(), 'a/b'), { recursive: true }),
-      /^BUN002 .* holds a and is not a bundle$/,
+      /^BUN002 .* contains a and is not a bundle$/,
     ],
     [
       'a directory that contains a bundle, with a SHA256SUMS of its own',
@@ -338,7 +338,7 @@ describe('compared', () => {
   });
 
   test('from a missing directory: one line, and it is not created', () => {
-    expect(found()).toEqual([`BUN017 ${target()} is not there`]);
+    expect(found()).toEqual([`BUN017 ${target()} does not exist`]);
     expect(existsSync(target())).toBe(false);
   });
 
@@ -360,7 +360,7 @@ describe('compared', () => {
     await write(target(), early);
     const text = JSON.stringify(JSON.parse(inventoryText(world)), null, 4);
     expect(found([...emitBundle(buildPlans(inventoryOf(world)), text, templates)])).toEqual([
-      'BUN018 only the layout of the inventory differs',
+      "BUN018 only the inventory's formatting differs",
     ]);
     const noted = JSON.stringify({ ...JSON.parse(text), notes: 'more' });
     expect(found([...emitBundle(buildPlans(inventoryOf(world)), noted, templates)])).toContain(

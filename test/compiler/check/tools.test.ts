@@ -43,7 +43,7 @@ test('the bash of macOS does not judge the scripts, and the result says so', asy
   const checks = { enabled: true, shellcheck: null, required: true, progress: () => {} };
   const { linter, diagnostics } = await checkScripts(folder, ['good.sh'], checks);
   expect(diagnostics).toEqual([]);
-  expect(linter.unchecked).toMatch(/^skipped "bash -n": found bash 3\.2 of this machine/u);
+  expect(linter.unchecked).toMatch(/^skipped "bash -n": found bash 3\.2, but/u);
 });
 
 test('without ShellCheck one line says so, and the wait for a download is short and comes once', async () => {
@@ -62,7 +62,7 @@ test('without ShellCheck one line says so, and the wait for a download is short 
   expect(performance.now() - again).toBeLessThan(2_000);
   expect([first.diagnostics, second]).toEqual([[], first]);
   expect(first.linter).toMatchObject({
-    because: expect.stringMatching(/^there is no ShellCheck/u),
+    because: expect.stringMatching(/^ShellCheck is not installed/u),
   });
 });
 
@@ -111,7 +111,7 @@ describe('a ShellCheck that is named', () => {
     const { linter, findings } = await lintScripts(folder, ['good.sh'], { given, progress });
     expect(linter).toEqual({ found: true, from: given, version: '7.7' });
     expect(findings.map(({ what }) => what)).toEqual(['SC9999 (info): from the fake']);
-    expect(said.at(-1)).toBe('Linting with ShellCheck 7.7: 1 of 1 parts');
+    expect(said.at(-1)).toBe('Linting with ShellCheck 7.7: 1 of 1 distinct scripts');
   });
 
   test('by a path from where the user stands, or by its name on the PATH', async () => {
@@ -141,7 +141,7 @@ describe('a ShellCheck that is named', () => {
   test.each<readonly [string, string, string, RegExp]>([
     ['prints no version', '', ':', /: version: $/u],
     ['is too old', '0.7.2', found, /version 0\.7\.2 is older than 0\.8$/u],
-    ['ends with an error', '1', 'echo "no memory" >&2; exit 4', /ended with status 4: no memory/u],
+    ['ends with an error', '1', 'echo "no memory" >&2; exit 4', /exited with status 4: no memory/u],
     ['prints nothing', '1', ':', /result cannot be read: no output/u],
     ['prints rubbish', '1', 'echo "{}"', /result cannot be read: \{\}/u],
     ['prints half a result', '1', 'echo "{\\"comments\\":[{"', /result cannot be read/u],

@@ -103,9 +103,7 @@ test('release and commit are in the bundle: in the plan, and where people begin 
   rmSync(join(place, 'dist/commit'));
   const other = plan(check);
   expect(other.status).toBe(1);
-  expect(other.stderr).toContain(
-    `error[BUN020]: versioned was not compiled from this inventory by an earlier release`,
-  );
+  expect(other.stderr).toContain(`error[BUN020]: versioned was compiled by an earlier release`);
   expect(other.stderr).toContain(`(${version}, `);
   expect(other.stderr).toContain('1 error, 0 warnings.');
 });
@@ -130,7 +128,7 @@ describe('plan validate', () => {
         '    |             ^^^\n',
     );
     expect(ran.stderr).toMatch(
-      /\n3 errors, 0 warnings\. Run "plan explain INV008" says more\.\n$/u,
+      /\n3 errors, 0 warnings\. Run "plan explain INV008" for details\.\n$/u,
     );
   });
 
@@ -155,7 +153,7 @@ describe('plan quorum', () => {
     expect(ran.stdout).toContain('lost: s-1, s-2, s-4\nalive: s-3, s-5\nrecovery host: s-3\n');
     expect(plan(['quorum', 'kept.json'])).toMatchObject({ status: 0, stderr: '' });
     expect(plan(['quorum', 'kept.json']).stdout).toMatch(
-      /: kept\n(.*\n)*The quorum is lost with the next server host\.\n$/u,
+      /^Quorum intact(.*\n)*One more server failure would lose quorum\.\n$/u,
     );
   });
 
@@ -184,7 +182,7 @@ describe('plan explain', () => {
   test('a code in any case, as text and as data', () => {
     const ran = plan(['explain', 'inv034']);
     expect(ran.status).toBe(0);
-    expect(ran.stdout).toMatch(/^INV034 \(warning\): quorum is not lost, by the number/u);
+    expect(ran.stdout).toMatch(/^INV034 \(warning\): the declared losses leave quorum intact/u);
     const { result } = JSON.parse(plan(['explain', 'inv034', '--json']).stdout);
     expect(result).toMatchObject({ code: 'INV034', severity: 'warning' });
   });
@@ -229,8 +227,8 @@ describe('--format', () => {
     expect(lines[0]).toBe(
       '::error file=a%2Cb%3Ac%25.json,line=1,col=13,endLine=1,endColumn=15,' +
         'title=INV008%3A cluster is "A"::cluster is "A"%0Awhy: It must be 1 to 40 lower-case ' +
-        'letters, digits and hyphens, no hyphen first or last.%0Afix: Use the name from the ' +
-        'running system. Names of another form are not supported.',
+        'letters, digits and hyphens, not starting or ending with a hyphen.%0Afix: Use the name from the ' +
+        'running cluster. Other formats are not supported.',
     );
     const good = plan(['validate', 'alone.json', '--format', 'github']);
     expect(good.status).toBe(0);

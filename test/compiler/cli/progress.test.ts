@@ -96,7 +96,7 @@ test('a compile on a real terminal, and in a pipe', () => {
   });
   const stdout = plainly(ran.stdout);
   expect(stdout).toMatch(/\rWriting the bundle \(0 s\)<K>/u);
-  expect(stdout).toMatch(/\rLinting with ShellCheck 9: \d+ of \d+ parts/u);
+  expect(stdout).toMatch(/\rLinting with ShellCheck 9: \d+ of \d+ distinct scripts/u);
   expect(stdout).toMatch(/\r<K>Quorum lost: 1 of 3 servers is up, 2 are required\r\n/u);
   expect(ran.status).toBe(0);
   expect(plan(args('here'))).toMatchObject({ status: 0, stderr: '' });

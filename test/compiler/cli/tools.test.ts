@@ -74,7 +74,7 @@ test('compile, compare, emit, pack and verify a bundle with tools', () => {
   const archive = 'lost-packed/acme-s-2.tar.gz';
   const verified = plan(['verify', archive, '--digest', digest]);
   expect(verified).toMatchObject({ status: 0, stderr: '' });
-  expect(verified.stdout).toContain('as stated; scripts of s-2; not included: s-1, s-3\n');
+  expect(verified.stdout).toContain('checksums match; scripts for s-2; not included: s-1, s-3\n');
   expect(plan(['verify', archive, '--digest', 'f'.repeat(64)]).stderr).toContain('error[BUN041]');
   expect(plan(['verify', archive, '--digest', 'short']).status).toBe(2);
   expect(plan(['verify', archive, '--identity', 'eve']).status).toBe(2);

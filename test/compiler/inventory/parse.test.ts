@@ -35,13 +35,28 @@ describe('what is right', () => {
     expect(accepted(parseInventory(read('minimal.json'), 'minimal.json'))).toEqual({
       cluster: 'lab',
       notes: null,
+      orchestrator: 'swarm',
+      systemd: {
+        unit: 'pgedge-control-plane.service',
+        configFile: '/etc/pgedge-control-plane/config.json',
+      },
       swarm: {
         stack: 'control-plane',
         stackFile: null,
         dockerSocket: '/var/run/docker.sock',
       },
       api: { scheme: 'http' },
-      before: { hour: 3, keep: 14, share: 10, rsync: null, rclone: null },
+      before: {
+        hour: 3,
+        keep: 14,
+        share: 10,
+        rsync: null,
+        rclone: null,
+        schedule: 'daily',
+        proxy: null,
+        recipients: [],
+        files: [],
+      },
       hosts: [1, 2, 3].map((n) => ({
         id: `host-${n}`,
         addresses: [`10.0.0.${n}`],

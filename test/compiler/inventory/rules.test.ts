@@ -112,7 +112,9 @@ describe('addresses and ports', () => {
       cluster: 'lab',
       hosts: [host(1, { addresses: ['010.0.0.1'] }), host(2), host(3)],
     });
-    expect(parseInventory(text, 'x').diagnostics[0]?.why).toMatch(/some programs read 8\.0\.0\.1/u);
+    expect(parseInventory(text, 'x').diagnostics[0]?.why).toMatch(
+      /some programs read as 8\.0\.0\.1/u,
+    );
   });
 
   test('service names are those of Swarm: upper and lower case are the same', () => {
@@ -350,7 +352,9 @@ describe('paths', () => {
     [':s3,secret_access_key=x:acme', 1],
     ['nas:a b', 1],
   ])('a target for copies: %s', (target, want) => {
-    expect(codes(three, { before: { rsync: target, rclone: target } })).toHaveLength(2 * want);
+    expect(codes(three, { before: { rsync: target, rclone: target } })).toEqual(
+      Array(2).fill(want === 0 ? 'INV058' : 'INV010'),
+    );
   });
 
   test.each([

@@ -306,7 +306,7 @@ describe.each([
     const difference = await compared(directory, on);
     expect(difference.scripts).toMatchObject([{ what: 'removed', name: undo }]);
     expect(formatDiff(difference)).toContain(
-      `\nCompared without the scripts for ${absent.join(', ')}.\n`,
+      `\nCompared excluding scripts for ${absent.join(', ')}.\n`,
     );
   });
 });

@@ -182,7 +182,7 @@ describe('the plan and its tools', () => {
     const { tools } = inspectTools(root);
     expect([...toolFiles(tools)].map(({ path }) => path)).toContain(`tools/${elsewhere}/etcd`);
     writeFileSync(join(root, 'etcd'), program('other'));
-    expect(() => [...toolFiles(tools)]).toThrow('changed while it was being packed');
+    expect(() => [...toolFiles(tools)]).toThrow('changed after it was inspected');
   });
 
   test('plan.json without tools does not mention them; tools out of order are refused', () => {
