@@ -19,6 +19,7 @@ import { renderManPage } from '../compiler/cli/manual.ts';
 import { createProgram } from '../compiler/cli/program.ts';
 import type { Diagnostic } from '../compiler/diagnostics/diagnostic.ts';
 import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
+import { getGeneratedSection } from '../compiler/emit/parts.ts';
 import type { EmittedFile } from '../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../compiler/emit/templates.ts';
 import { parseInventory } from '../compiler/inventory/parse.ts';
@@ -61,7 +62,7 @@ function isScript(path: string): boolean {
 
 /** Cuts a script off before its shared functions. */
 function pageOf({ path, text }: EmittedFile): EmittedFile {
-  const page = text.slice(0, text.indexOf('\n# ---- what the page calls'));
+  const page = getGeneratedSection(text).trimEnd();
   return { path: path.replace(/\.sh$/u, '.page'), mode: 0o644, text: `${page}\n` };
 }
 

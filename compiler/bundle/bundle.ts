@@ -70,13 +70,13 @@ function* emitPreIncidentFiles(
   if (inventory !== null) yield inventoryFile(inventory);
   const [first] = plans as readonly [Plan];
   const reviewed = createReviewEmitter();
-  yield* emitTriage(first, templates).map(reviewed.add);
   for (const plan of plans) {
     // Tools are stored once, at the top level.
     for (const file of withManifest(emitPlanFiles(plan, inventory, templates), [])) {
       yield reviewed.add({ ...file, path: `${plan.recovery.host}/${file.path}` });
     }
   }
+  yield* emitTriage(first, templates).map(reviewed.add);
   yield* reviewed.files(`cluster ${first.cluster.name}, for every recovery host`, first, templates);
 }
 

@@ -3,6 +3,7 @@
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { checkSyntax } from './bash.ts';
 import { findShellcheckProblem } from './find-shellcheck.ts';
+import { readDistinctScripts } from './shapes.ts';
 import { type Linter, lintScripts } from './shellcheck.ts';
 
 export interface Checks {
@@ -19,14 +20,15 @@ export interface CheckResult {
   readonly diagnostics: readonly Diagnostic[];
 }
 
-/** Checks every `.sh` file among the paths. */
+/** Checks one script of each shape among the paths. */
 export async function checkScripts(
   directory: string,
   paths: readonly string[],
   checks: Checks & { readonly tempDir?: string },
 ): Promise<CheckResult> {
-  const scripts = paths.filter((path) => path.endsWith('.sh'));
-  checks.progress(`Checking the syntax of ${scripts.length} scripts`);
+  const all = paths.filter((path) => path.endsWith('.sh'));
+  const scripts = readDistinctScripts(directory, all).map(({ path }) => path);
+  checks.progress(`Checking the syntax of ${all.length} scripts`);
   const syntax = await checkSyntax(directory, scripts);
   const { linter, findings } = await lintScripts(directory, scripts, {
     given: checks.shellcheck,

@@ -1,13 +1,13 @@
 // Runs ShellCheck and converts its findings to diagnostics.
 
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import * as z from 'zod';
 import { createDiagnostic, type Diagnostic, sortDiagnostics } from '../diagnostics/diagnostic.ts';
 import { runProcess } from '../io/process.ts';
 import { findShellcheck, type Tool } from './find-shellcheck.ts';
-import { type ScriptText, sheetsOf } from './shapes.ts';
+import { keepGeneratedSection, readDistinctScripts, type ScriptText } from './shapes.ts';
 
 /** The ShellCheck that was used, or why there is none. */
 export type Linter = (
@@ -54,8 +54,8 @@ export async function lintScripts(
   const tool = await findShellcheck(given, isRequired);
   if (typeof tool === 'string') return { linter: { found: false, because: tool }, findings: [] };
   const { from, version } = tool;
-  const texts = paths.map((path) => ({ path, text: readFileSync(join(directory, path), 'utf8') }));
-  const scripts = sheetsOf(texts, complete);
+  const distinct = readDistinctScripts(directory, paths);
+  const scripts = complete ? distinct : distinct.map(keepGeneratedSection);
   const tempDir = mkdtempSync(join(base, 'lint-'));
   try {
     // Write synchronously, so that cleanup after a signal does not race with pending writes.

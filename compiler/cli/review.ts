@@ -36,7 +36,8 @@ export function reviewCommand(): Command {
 
 async function run(directory: string, options: ReviewOptions): Promise<void> {
   const known = options.known ?? null;
-  const { formatDigests, reviewBundle, formatReview } = await import('../review/review.ts');
+  const { formatDigests, formatReview } = await import('../review/format-review.ts');
+  const { reviewBundle } = await import('../review/review.ts');
   const reviewed = await reviewBundle(directory, known);
   const { diagnostics, result } = reviewed;
   if (!(await printReport(reviewed, options)) || result === null) return;

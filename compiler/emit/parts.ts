@@ -1,74 +1,92 @@
-// Text of a script -> its parts, and what its page says. What a script does stands once, in its template.
+// Splits an emitted script into its sections and reads its header. Works for every release.
 
 import { memoize } from '../util/memoize.ts';
-import { type BashFunction, readFunctions } from './scripts/functions.ts';
 import { quotedValue } from './templates.ts';
 
-/** A script in its parts. Every line is in one of them. */
-export interface ScriptParts {
-  /** Its comment, its values and its page; and all lines that are in no function. */
-  readonly page: string;
-  /** What the page calls. */
-  readonly functions: readonly BashFunction[];
-  /** The end of the script, which is the same in all scripts. */
-  readonly frame: string;
+/** A function, including the comment above it. */
+interface ScriptFunction {
+  readonly name: string;
+  readonly text: string;
 }
 
-/** Where parts begin, in the scripts of every release. */
-const marks = {
-  page: /^# ---+ (?:page|values)/mu,
-  functions: /^# ---+ (?:what the page calls|functions|steps)/mu,
-  frame: /^# ---+ (?:frame|engine|library)/mu,
+/** Every line of a script is in exactly one of these. */
+export interface ScriptParts {
+  /** The header, the constants and the main section. */
+  readonly main: string;
+  readonly functions: readonly ScriptFunction[];
+  /** The shared runtime, identical in all scripts. */
+  readonly runtime: string;
+}
+
+/** The first alternative is the current marker; the others come from earlier releases. */
+const markers = {
+  main: /^# ---+ (?:main|page|values)/mu,
+  functions: /^# ---+ (?:functions|what the page calls|steps)/mu,
+  runtime: /^# ---+ (?:runtime|frame|engine|library)/mu,
 } as const;
 
-/** Whether a text is a script of the recovery, of any release, and not another file that ends in .sh. */
+/** Distinguishes the per-host scripts from utilities such as triage.sh. */
 export function isRecoveryScript(text: string): boolean {
-  return marks.page.test(text) && marks.functions.test(text) && marks.frame.test(text);
+  return Object.values(markers).every((marker) => marker.test(text));
 }
 
-/** The parts of a script. Another text is all page, apart from its functions. */
+/** Returns the text before the shared functions, which is all that the inventory affects. */
+export function getGeneratedSection(text: string): string {
+  const end = text.search(markers.functions);
+  return end < 0 ? text : text.slice(0, end);
+}
+
+/** Users keep digests of these parts for `plan review --known`, so the boundaries must not move. */
 export function splitScript(text: string): ScriptParts {
   if (!isRecoveryScript(text)) {
-    const { functions, left } = functionsApart(text);
-    return { page: left, functions, frame: '' };
+    const { functions, rest } = extractFunctions(text);
+    return { main: rest, functions, runtime: '' };
   }
-  const [middle, end] = [text.search(marks.functions), text.search(marks.frame)];
-  const { functions, left } = functionsApart(text.slice(middle, end));
-  return { page: text.slice(0, middle) + left, functions, frame: text.slice(end) };
+  const generated = getGeneratedSection(text);
+  const { rest, ...shared } = splitSharedSections(text.slice(generated.length));
+  return { main: generated + rest, ...shared };
 }
 
-/** The functions of a text, and what is left. Thousands of scripts of a large cluster have the same few. */
-const functionsApart = memoize((text) => {
-  const functions = readFunctions(text);
-  const left = functions.reduce((rest, each) => rest.replace(each.text, () => ''), text);
-  return { functions, left: left.replace(/\n{2,}/gu, '\n') };
+const splitSharedSections = memoize((text) => {
+  const end = text.search(markers.runtime);
+  return { ...extractFunctions(text.slice(0, end)), runtime: text.slice(end) };
 });
 
-/** Bash without comments, quoted values and words with digits: the same for scripts of one kind. */
-export function stripValues(text: string): string {
-  return text
-    .replace(/^#.*\n/gmu, '')
-    .replace(quotedValue, "''")
-    .replace(/''(?:\s+'')+/gu, "''")
-    .replace(/[\w./-]*\d[\w./-]*/gu, '0');
+/** Separates the top-level functions from the remaining lines. */
+export function extractFunctions(text: string) {
+  const functions: ScriptFunction[] = [];
+  const definition =
+    /(?:^#.*\n)*^([a-z_]+)\(\) (?:\{.*\}$|\{.*; \} +#.*$|[{(][\s\S]*?\n[})].*$)/gmu;
+  const rest = text.replace(definition, (code, name: string) => {
+    functions.push({ name, text: code });
+    return '';
+  });
+  return { functions, rest: rest.replace(/\n{2,}/gu, '\n') };
 }
 
-/** What a script says about itself. */
+/** Removes comments, quoted values and words with digits, so that scripts of one kind compare equal. */
+export function stripValues(text: string): string {
+  return text
+    .replace(/^ *#.*\n/gmu, '')
+    .replace(quotedValue, "''")
+    .replace(/''(?:\s+'')+/gu, "''")
+    .replace(/[\w./-]+/gu, (word) => (/\d/u.test(word) ? '0' : word));
+}
+
 export interface ScriptSummary {
   /** Such as `restore the snapshot on host-1`. */
   readonly title: string;
-  /** What nobody can take back; empty for nothing. */
+  /** The irreversible effects, if any. */
   readonly lasting: string;
-  /** The sections of the guide that it carries out, such as `2.3`. */
+  /** The numbers of its recovery steps, such as `2.3`. */
   readonly sections: readonly string[];
 }
 
-/** Reads what the comment at the top of a script and its steps say. */
 export function summarizeScript(script: string): ScriptSummary {
-  const end = script.search(marks.functions);
-  const text = end < 0 ? script : script.slice(0, end);
-  const [, title = ''] = /^# \S+: (.*?)(?: \(guide, [^)]*\))?$/mu.exec(text) ?? [];
+  const text = getGeneratedSection(script);
+  const [, title = ''] = /^# \S+: (.*?)(?: \((?:guide,|phases?) [^)]*\))?$/mu.exec(text) ?? [];
   const [, lasting = ''] = /^# Cannot be undone: (.*)$/mu.exec(text) ?? [];
-  const steps = text.match(/^ *step '.*'$/gmu) ?? [];
-  return { title, lasting, sections: steps.join('\n').match(/\b[1-8]\.[1-4][a-f]?\b/gu) ?? [] };
+  // Only leading numbers count: the rest of a step's description may contain addresses and paths.
+  const steps = text.match(/\bstep ['"](?:[1-8]\.[1-4][a-f]?,? )+/gu) ?? [];
+  return { title, lasting, sections: steps.join().match(/\d\.\d[a-f]?/gu) ?? [] };
 }

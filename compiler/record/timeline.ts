@@ -1,6 +1,7 @@
 // Merges log entries from several hosts into a timeline for the post-mortem.
 
 import { compareText } from '../util/characters.ts';
+import { pluralize } from '../util/pluralize.ts';
 import type { Entry } from './read.ts';
 
 /** One run with --apply. The result fields are null if it was interrupted. */
@@ -119,18 +120,31 @@ function normalizeLogin(login: string): string | null {
   return login === '' || login === '4294967295' ? null : login;
 }
 
-export function formatTimeline({ runs, losses, confirmations }: Timeline): string {
+/** Backups and rehearsals share the log, but are not part of an incident. */
+const routineScript = /^(?:before\/)?(?:snapshot|rehearse|install-timer)-on-/u;
+
+export function formatTimeline({ runs: allRuns, losses, confirmations }: Timeline): string {
+  const runs = allRuns.filter(({ script }) => !routineScript.test(script));
+  const omitted = allRuns.length - runs.length;
   const plans = [...new Set(runs.map(({ plan, incident }) => `${plan}, incident ${incident}`))];
-  const first = runs[0]?.began ?? '';
-  const last = runs.flatMap(({ ended }) => ended ?? []).at(-1);
+  const first = runs[0]?.began;
+  const last = runs
+    .flatMap(({ ended }) => ended ?? [])
+    .sort()
+    .at(-1);
   const lines = [
     '# Recovery timeline',
     '',
     ...plans.map((plan) => `- Plan ${plan}`),
-    `- From ${first}${last === undefined ? '' : ` to ${last}`} (UTC, according to each host's clock)`,
-    `- ${runs.length} runs, ${countSessions(runs)} log-ins`,
+    first === undefined
+      ? '- No recovery script has run'
+      : `- From ${first}${last === undefined ? '' : ` to ${last}`} (UTC, according to each host's clock)`,
+    `- ${pluralize(runs.length, 'run')} in ${pluralize(countSessions(runs), 'session')}`,
+    ...(omitted === 0
+      ? []
+      : [`- Not shown: ${pluralize(omitted, 'run')} of the backup, rehearsal and timer scripts`]),
     '',
-    '| began | host | script | result | seconds | changes | log-in | arguments |',
+    '| Started | Host | Script | Result | Seconds | Changes | Login UID | Arguments |',
     '|---|---|---|---|---|---|---|---|',
     ...runs.map((run) =>
       row([
@@ -163,7 +177,7 @@ function section(title: string, all: readonly Statement[]): readonly string[] {
   if (all.length === 0) return [];
   const words = all.map(
     ({ time, host, login, text }) =>
-      `- ${time} on ${cell(host)}${login === null ? '' : ` (log-in ${login})`}: ${cell(text)}`,
+      `- ${time} on ${cell(host)}${login === null ? '' : ` (login UID ${login})`}: ${cell(text)}`,
   );
   return ['', `## ${title}`, '', ...words];
 }

@@ -1,16 +1,19 @@
-// Two sides -> what differs between them: values, scripts, and in scripts functions and lines.
+// Compares two bundles, attributing each change in a script to the plan value that caused it.
 
-import { type ScriptParts, splitScript, summarizeScript } from '../emit/parts.ts';
+import { extractFunctions, type ScriptParts, splitScript, summarizeScript } from '../emit/parts.ts';
+import { runtimeName } from '../emit/review/reading-list.ts';
 import { sha256 } from '../util/sha256.ts';
+import { findCommandName, preflightNames } from './commands.ts';
 import type { DiffInput } from './diff-input.ts';
+import { isPlan3Script, listPlan3Steps } from './plan3.ts';
 import { changedValues, type ValueChange } from './values.ts';
 
-/** How a value shows in the scripts. */
+/** A changed plan value and the places where it appears. */
 export interface ValueDifference extends ValueChange {
   readonly scripts: readonly string[];
   /** Names of the values in the scripts that contain it. */
   readonly values: readonly string[];
-  /** The commands that contain it, by their first words. */
+  /** The functions and programs that receive it. */
   readonly commands: readonly string[];
   /** Other places: header, guards, last lines. */
   readonly also: readonly string[];
@@ -34,11 +37,11 @@ export interface Difference {
   readonly scripts: readonly Change[];
   readonly steps: readonly Change[];
   readonly guards: readonly Change[];
-  /** Of the scripts, and explained by no value of the plan. */
+  /** Changed constants that no plan value explains. */
   readonly scriptValues: readonly Change[];
   readonly commands: readonly Change[];
   readonly functions: readonly Change[];
-  /** Other lines of scripts: header, comments, frame. */
+  /** Headers and comments. */
   readonly lines: readonly Change[];
   readonly files: readonly Change[];
 }
@@ -69,7 +72,7 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
       for (const owner of owners) {
         owner.scripts.add(path);
         if (edit.part === 'scriptValues') owner.values.add(edit.name);
-        else if (edit.part === 'commands') owner.commands.add(edit.name);
+        else if (edit.part === 'commands' || edit.part === 'steps') owner.commands.add(edit.name);
         else owner.also.add(edit.name);
       }
       if (owners.length > 0) continue;
@@ -137,12 +140,12 @@ function union(a: ReadonlyMap<string, unknown>, b: ReadonlyMap<string, unknown>)
   return [...new Set([...a.keys(), ...b.keys()])].sort();
 }
 
-/** Whether a changed value of the plan is what changed there. */
+/** Whether the changed plan value accounts for this edit. */
 function explains({ before, after }: ValueChange, edit: ScriptEdit): boolean {
   if (before === null || after === null || edit.before === null || edit.after === null) {
     return false;
   }
-  // A short number is in many texts: it must be all that differs.
+  // Short values occur by coincidence, so they must be the only difference.
   if (/^(\d{1,5}|true|false|none)$/u.test(before)) {
     return edit.before.replace(valuePattern(before), () => after) === edit.after;
   }
@@ -169,77 +172,100 @@ function diffScript(path: string, old: string | null, now: string | null): reado
     return [{ part: 'scripts', name: path, before: titleOf(old), after: titleOf(now) }];
   }
   const [before, after] = [splitScript(old), splitScript(now)];
-  const [functions, others] = [functionsOf(before), functionsOf(after)];
-  // Scripts of two releases have nothing in common, and a list of all their lines helps nobody.
-  if (![...functions].some(([name, text]) => others.get(name) === text)) {
-    const forms = { before: 'the form of one release', after: 'the form of the other' };
-    return [{ part: 'lines', name: 'all lines', ...forms }];
+  const [functions, others] = [indexFunctions(before), indexFunctions(after)];
+  const functionEdits = union(functions, others).flatMap((name): readonly ScriptEdit[] => {
+    const [a, b] = [functions.get(name), others.get(name)];
+    return a === b
+      ? []
+      : [{ part: 'functions', name, before: a ? sha256(a) : null, after: b ? sha256(b) : null }];
+  });
+  // Between script formats every line differs, and listing them all would not help.
+  const [oldMarker, newMarker] = [before, after].map(({ runtime }) => /\w+/u.exec(runtime)?.[0]);
+  if (oldMarker !== newMarker) {
+    return [
+      ...functionEdits,
+      {
+        part: 'lines',
+        name: 'all lines',
+        before: 'the old script format',
+        after: 'the new script format',
+      },
+    ];
   }
-  const [lines, newLines] = [classifyLines(before.page), classifyLines(after.page)];
+  const [lines, newLines] = [classifyLines(before.main), classifyLines(after.main)];
+  const parts = ['lines', 'scriptValues', 'guards', 'steps', 'commands'] as const;
   return [
-    ...(Object.keys(lines) as (keyof LinesByPart)[]).flatMap((part) =>
-      diffLines(part, lines[part], newLines[part]),
-    ),
-    ...union(functions, others).flatMap((name): readonly ScriptEdit[] => {
-      const [a, b] = [functions.get(name), others.get(name)];
-      const digests = { before: a ? sha256(a) : null, after: b ? sha256(b) : null };
-      return a === b ? [] : [{ part: 'functions', name, ...digests }];
-    }),
+    ...parts.flatMap((part) => diffLines(part, lines[part], newLines[part])),
+    ...functionEdits,
   ];
 }
 
-/** The functions of a script by name, and its frame. */
-function functionsOf({ functions, frame }: ScriptParts): ReadonlyMap<string, string> {
-  return new Map([['frame', frame], ...functions.map(({ name, text }) => [name, text] as const)]);
+/** Includes the runtime as a whole, and each of its functions by name. */
+function indexFunctions({ functions, runtime }: ScriptParts): ReadonlyMap<string, string> {
+  const byName = new Map([[runtimeName, runtime]]);
+  for (const { name, text } of [...functions, ...extractFunctions(runtime).functions]) {
+    byName.set(name, (byName.get(name) ?? '') + text);
+  }
+  return byName;
 }
 
-type LinesByPart = Record<
-  'lines' | 'scriptValues' | 'guards' | 'steps' | 'commands',
-  readonly string[]
->;
+interface NamedLine {
+  readonly name: string;
+  readonly text: string;
+}
 
-/** The lines of a page by what they are. A line that ends in a backslash goes on in the next. */
-function classifyLines(page: string): LinesByPart {
-  const lines: Record<keyof LinesByPart, string[]> = {
-    ...{ lines: [], scriptValues: [], guards: [], steps: [], commands: [] },
-  };
-  let part: keyof LinesByPart = 'lines';
-  const joined = page.replace(/ \\\n\s*/gu, ' ').replace(/=\(\n([\s\S]*?)\n\)/gu, (list) => {
-    return list.replace(/\s+/gu, ' ');
-  });
+type LinesByPart = Record<Exclude<Part, 'scripts' | 'functions'>, NamedLine[]>;
+
+/** Groups the logical lines of a main section, naming each after its constant or command. */
+function classifyLines(main: string): LinesByPart {
+  const lines: LinesByPart = { lines: [], scriptValues: [], guards: [], steps: [], commands: [] };
+  const joined = main
+    .replace(/ \\\n\s*(?:# +)?/gu, ' ')
+    .replace(/=\(\n[\s\S]*?\n\)/gu, (list) => list.replace(/\s+/gu, ' '));
+  const plan3Steps = isPlan3Script(main) ? listPlan3Steps(joined) : [];
+  let scope: string | null = null;
   for (const line of joined.split('\n')) {
     const text = line.trim();
-    if (/^(?:prove|guards)\(\)/u.test(line)) part = 'guards';
-    else if (/^(?:change|commands)\(\)/u.test(line)) part = 'commands';
-    else if (line === '}') part = 'lines';
-    else if (/^readonly /u.test(line)) lines.scriptValues.push(text);
-    else if (/^(?:step|begin) /u.test(text)) lines.steps.push(text);
-    else if (text !== '') lines[part].push(text);
+    if (text === '') continue;
+    scope = /^(\w+)\(\)/u.exec(line)?.[1] ?? scope;
+    const constant = /^readonly (?:-\w+ )?(\w+)/u.exec(line)?.[1];
+    const plan3Step = plan3Steps.find((step) => step.lines.includes(text.slice(2)));
+    if (constant !== undefined) lines.scriptValues.push({ name: constant, text });
+    else if (plan3Step !== undefined)
+      lines.commands.push({ name: plan3Step.name, text: text.slice(2) });
+    else if (text.startsWith('#')) lines.lines.push({ name: 'comment', text });
+    else if (scope === null) lines.lines.push({ name: 'header', text });
+    else lines[getPart(scope, text)].push({ name: findCommandName(text) ?? scope, text });
+    if (line === '}') scope = null;
   }
   return lines;
 }
 
-function diffLines(part: keyof LinesByPart, old: readonly string[], now: readonly string[]) {
+function getPart(scope: string, line: string): keyof LinesByPart {
+  if (preflightNames.includes(scope)) return 'guards';
+  return /^(?:step|begin) /u.test(line) ? 'steps' : 'commands';
+}
+
+function diffLines(
+  part: keyof LinesByPart,
+  oldLines: readonly NamedLine[],
+  newLines: readonly NamedLine[],
+) {
+  const names = new Map([...oldLines, ...newLines].map(({ name, text }) => [text, name]));
+  const old = oldLines.map(({ text }) => text);
+  const now = newLines.map(({ text }) => text);
   const removed = old.filter((line) => !now.includes(line));
   const added = now.filter((line) => !old.includes(line));
   const edit = (before: string | null, after: string | null): ScriptEdit => {
-    return { part, name: nameOf(part, before ?? after ?? ''), before, after };
+    return { part, name: names.get(before ?? after ?? '') ?? '', before, after };
   };
   if (removed.length + added.length === 0) {
     return old.join('\n') === now.join('\n')
       ? []
       : [{ part, name: 'order', before: old.join('; '), after: now.join('; ') }];
   }
-  // If lines were added or removed, places say nothing about which belongs to which.
+  // Lines can be paired by position only if their number is unchanged.
   return removed.length === added.length
     ? removed.map((line, at) => edit(line, added[at] ?? null))
     : [...removed.map((line) => edit(line, null)), ...added.map((line) => edit(null, line))];
-}
-
-/** `OTHERS` of a value, the function of a guard or command, and what other lines are. */
-function nameOf(part: keyof LinesByPart, line: string): string {
-  if (part === 'lines') return 'comment';
-  if (part === 'scriptValues') return /([A-Z_]+)=/u.exec(line)?.[1] ?? line;
-  if (part === 'steps') return line.replace(/^\w+ /u, '');
-  return line.replace(/^run /u, '').split(' ')[0] ?? '';
 }

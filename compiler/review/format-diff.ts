@@ -2,7 +2,7 @@
 
 import { describeAbsentHosts } from '../cluster/hosts.ts';
 import type { Change, Difference, ValueDifference } from './diff.ts';
-import { formatScriptList } from './review.ts';
+import { formatScriptList } from './format-review.ts';
 
 export function formatDiff(difference: Difference): string {
   const without = describeAbsentHosts(difference.absent);
@@ -20,7 +20,7 @@ export function formatDiff(difference: Difference): string {
       scripts.map(({ what, name, ...texts }) => `${name} ${what} (${texts.after ?? texts.before})`),
     ],
     ['Steps', inScripts('step ', difference.steps)],
-    ['Guards', inScripts('guard ', difference.guards)],
+    ['Preflight checks', inScripts('check ', difference.guards)],
     ['Values in scripts', inScripts('', difference.scriptValues)],
     ['Commands', inScripts('command ', difference.commands)],
     [
@@ -29,7 +29,7 @@ export function formatDiff(difference: Difference): string {
         ({ what, name, scripts: all }) => `function ${name} ${what} in ${formatScriptList(all)}`,
       ),
     ],
-    ['Other lines of scripts', inScripts('', difference.lines)],
+    ['Other script lines', inScripts('', difference.lines)],
     ['Other files', files.map(({ what, name }) => `${name} ${what}`)],
   ];
   const found = groups

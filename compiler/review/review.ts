@@ -1,54 +1,59 @@
-// A bundle -> what there is to review, what is new since an earlier review, and what does not match.
+// Verifies a bundle, lists the code to review, and finds what is new since an earlier review.
 
 import { join } from 'node:path';
+import { findPlans, mapScriptHosts } from '../bundle/detect.ts';
 import { isFile } from '../bundle/tree.ts';
-import { describeAbsentHosts } from '../cluster/hosts.ts';
+import { compareIds } from '../cluster/hosts.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { splitScript } from '../emit/parts.ts';
 import {
   countLines,
   createReadingList,
-  type ReadPiece,
   type ScriptKind,
+  type SharedCode,
 } from '../emit/review/reading-list.ts';
 import { inputName, readInput, readText } from '../io/read.ts';
 import { compareText } from '../util/characters.ts';
 import { sha256 } from '../util/sha256.ts';
+import { analyzeScript } from './commands.ts';
 import { type OpenBundle, openBundle, readRecoveryScript, verifyChecksums } from './open.ts';
+import { isPlan3Script, listPlan3Steps, splitPlan3Script } from './plan3.ts';
 
-/** `exit`: 0 nothing new, 1 something new or not as stated, 2 could not. */
+/** `exit` is 1 for new code or a checksum mismatch, and 2 if the review could not run. */
 export interface ReviewOutcome {
   readonly exit: 0 | 1 | 2;
   readonly diagnostics: readonly Diagnostic[];
   readonly result: ReviewResult | null;
 }
 
-/** What a person reviews, as machines read it. */
-interface ReviewResult {
+/** The --json result. In its released field names, "page" is the main section and "engine" the runtime. */
+export interface ReviewResult {
   readonly directory: string;
   /** The sha256 of SHA256SUMS. */
   readonly manifest: string;
   readonly scripts: number;
-  /** The hosts whose scripts are not there: an archive for another host leaves them out. */
+  /** Hosts whose scripts are omitted from this per-host archive. */
   readonly absent: readonly string[];
   readonly pageLines: number;
-  /** The digests of the frames: one, unless a script was changed. */
+  /** The digests of the runtimes: one, unless a script was changed. */
   readonly engines: readonly string[];
   readonly functionsVariants: number;
-  readonly kinds: readonly ReturnType<typeof kindOf>[];
+  readonly kinds: readonly Omit<ReturnType<typeof describeKind>, 'mutating'>[];
+  /** All scripts, including utilities such as triage.sh, in the order of REVIEW.md. */
+  readonly readingList: ReturnType<typeof buildReadingList>;
   readonly engine: readonly ReviewedPiece[];
   readonly functions: readonly ReviewedPiece[];
-  /** A digest of each page, function and other file that can run, by name. */
+  /** A digest of each main section, function and other executable file. */
   readonly digests: readonly NamedDigest[];
-  /** What no known digest has; null if no known digests were given. */
+  /** The items that `--known` does not cover, or null without that option. */
   readonly fresh: readonly NamedDigest[] | null;
 }
 
-type ReviewedPiece = ReturnType<typeof pieceOf>;
+type ReviewedPiece = ReturnType<typeof describeSharedCode>;
 
-/** A page, a function, or a file that can run and has neither. */
-interface NamedDigest {
+export interface NamedDigest {
   readonly sha256: string;
-  /** The digest without that of the inventory, which changes with every value. `--known` compares it. */
+  /** Computed with the inventory digest masked, because that changes with every edit. */
   readonly comparable: string;
   readonly name: string;
   readonly lines: number;
@@ -78,12 +83,14 @@ export async function reviewBundle(
       })
       .sort(byName),
   ];
+  const covered = reviewed && new Set([...reviewed, ...translatePlan3Digests(bundle, reviewed)]);
   const fresh =
-    reviewed &&
-    digests.filter((each) => ![each.sha256, each.comparable].some((it) => reviewed.has(it)));
-  const pages = own.filter(({ name }) => name.startsWith('page '));
-  const frames = pieces.filter(({ isFrame }) => isFrame);
-  const reviewedPieces = (some: readonly ReadPiece[]) => some.map((each) => pieceOf(each, kinds));
+    covered && digests.filter((item) => !covered.has(item.sha256) && !covered.has(item.comparable));
+  const described = kinds.map(describeKind);
+  const mainSections = own.filter(({ name }) => name.startsWith('page '));
+  const runtimes = pieces.filter(({ isRuntime }) => isRuntime);
+  const reviewedPieces = (some: readonly SharedCode[]) =>
+    some.map((each) => describeSharedCode(each, described));
   return {
     exit: diagnostics.length > 0 || (fresh !== null && fresh.length > 0) ? 1 : 0,
     diagnostics,
@@ -91,104 +98,125 @@ export async function reviewBundle(
       directory,
       manifest: bundle.manifest,
       absent: [...new Set(bundle.elsewhere.values())],
-      scripts: pages.length,
-      pageLines: pages.reduce((sum, { lines }) => sum + lines, 0),
-      engines: frames.map(({ digest }) => digest),
+      scripts: mainSections.length,
+      pageLines: mainSections.reduce((sum, { lines }) => sum + lines, 0),
+      engines: runtimes.map(({ digest }) => digest),
       functionsVariants: new Set(kinds.map(({ paths: [path = ''] }) => functionsAt(path, pieces)))
         .size,
-      kinds: kinds.map(kindOf),
-      engine: reviewedPieces(frames),
-      functions: reviewedPieces(pieces.filter(({ isFrame }) => !isFrame)),
+      kinds: described.map(({ mutating, ...kind }) => kind),
+      readingList: buildReadingList(bundle),
+      engine: reviewedPieces(runtimes),
+      functions: reviewedPieces(pieces.filter(({ isRuntime }) => !isRuntime)),
       ...{ digests, fresh },
     },
   };
 }
 
-function functionsAt(path: string, pieces: readonly ReadPiece[]): string {
+function functionsAt(path: string, pieces: readonly SharedCode[]): string {
   return pieces.flatMap((each) => (each.scripts.includes(path) ? each.digest : [])).join();
 }
 
-/** A kind with what its page says: proofs, changing commands, and waits with their limits. */
-function kindOf({ paths, title, page }: ScriptKind) {
-  const bodyOf = (name: string) => {
-    const [, body = ''] =
-      new RegExp(`^(?:${name})\\(\\) \\{\\n([\\s\\S]*?)\\n\\}`, 'mu').exec(page) ?? [];
-    const joined = body.replace(/ \\\n\s*/gu, ' ').split('\n');
-    return joined.map((line) => line.trim()).filter((line) => line !== '' && !line.startsWith('#'));
-  };
-  const commands = bodyOf('change|commands');
-  const waits = commands.flatMap((line) => {
-    const [, seconds, until] = /^await (\d+) (?:'[^']*'|"[^"]*") '([^']*)'/u.exec(line) ?? [];
-    return seconds === undefined
-      ? []
-      : [{ by: 'await', seconds: `${seconds} s`, until: until ?? null }];
-  });
-  // Scripts of earlier releases state the limits of their waits as values.
-  for (const [, by = '', seconds] of page.matchAll(/^readonly (DEADLINE_[A-Z]+)='(\d+)'$/gmu)) {
-    waits.push({ by, seconds: `${seconds} s`, until: null });
-  }
-  return {
-    paths,
-    title,
-    lines: countLines(page),
-    waits,
-    guards: bodyOf('prove|guards'),
-    commands: commands.filter((line) => line.startsWith('run ')),
-  };
+function describeKind({ paths, title, text, main }: ScriptKind) {
+  const analysis = analyzeScript(text);
+  const commands = isPlan3Script(text)
+    ? listPlan3Steps(main).flatMap(({ lines }) => lines)
+    : analysis.commands;
+  return { paths, title, lines: countLines(main), ...analysis, commands };
 }
 
-function pieceOf(
-  { name, lines, digest, isFrame, scripts }: ReadPiece,
-  kinds: readonly ScriptKind[],
+/** Orders the scripts as the compiler emits them: each plan's scripts, then its utilities. */
+function buildReadingList(bundle: OpenBundle) {
+  const utilities = ['recover.sh', 'triage.sh', 'before/watch.sh', 'review.sh'];
+  const ordered = [...findPlans(bundle.directory)]
+    .sort(([a], [b]) => compareIds(a.slice(0, -1), b.slice(0, -1)))
+    .flatMap(([folder, plan]) => [
+      ...mapScriptHosts(plan, folder).keys(),
+      ...utilities.map((name) => folder + name),
+    ]);
+  const list = createReadingList();
+  for (const path of new Set([...ordered, ...utilities, ...bundle.sums.keys()])) {
+    const text = bundle.sums.has(path) ? readExecutable(bundle, path) : null;
+    if (text) list.add(path, text);
+  }
+  return list
+    .kinds()
+    .map(({ paths, main, added }) => ({ paths, lines: countLines(main) + added.lines }));
+}
+
+/** Returns the digests of those parts of plan/3 scripts whose finer-grained pieces were all reviewed. */
+function translatePlan3Digests(
+  bundle: OpenBundle,
+  reviewed: ReadonlySet<string>,
+): readonly string[] {
+  const inventory = inventoryDigest(bundle);
+  const isReviewed = (code: string) =>
+    reviewed.has(sha256(code)) || reviewed.has(sha256(maskInventoryDigest(code, inventory)));
+  return [...bundle.sums.keys()].flatMap((path) => {
+    const text = readRecoveryScript(bundle, path);
+    if (text === null || !isPlan3Script(text)) return [];
+    const { main, functions, runtime } = splitScript(text);
+    const pieces = splitPlan3Script(text);
+    const settings = pieces.functions.filter(
+      (code) => !functions.some((each) => each.text === code),
+    );
+    return [
+      ...([...pieces.main, ...settings].every(isReviewed) ? [sha256(main)] : []),
+      ...(pieces.runtime.every(isReviewed) ? [sha256(runtime)] : []),
+    ];
+  });
+}
+
+function describeSharedCode(
+  { name, lines, digest, isRuntime, scripts }: SharedCode,
+  kinds: readonly ReturnType<typeof describeKind>[],
 ) {
   const carriers = new Set(scripts);
   return {
     name,
-    kind: isFrame ? 'settings' : 'function',
-    // Whether a page runs it to change something. Otherwise it only looks, or others call it.
-    acts: kinds.some(({ page }) => page.includes(`run ${name} `)),
+    kind: isRuntime ? 'settings' : 'function',
+    acts: kinds.some(({ mutating }) => mutating.has(name)),
     lines,
     digest,
     scripts: scripts.length,
-    // By their place in the list of kinds.
+    // Indexes into the list of kinds.
     kinds: kinds.flatMap(({ paths }, at) => (paths.some((path) => carriers.has(path)) ? [at] : [])),
   };
 }
 
-/** Every script, and the other files that can run. */
+/** Computes the digest of each main section and of each other executable file. */
 function readScripts(bundle: OpenBundle) {
   const reader = createReadingList();
   const own: NamedDigest[] = [];
   const inventory = inventoryDigest(bundle);
   for (const [path, sum] of bundle.sums) {
     const text = readRecoveryScript(bundle, path);
-    const file = text === null ? otherFile(bundle, path) : text;
+    const file = text === null ? readExecutable(bundle, path) : text;
     if (file === null) continue;
-    const page = text === null ? null : reader.add(path, text);
-    const [what, digest] = page === null ? ['file', sum] : ['page', sha256(page)];
+    const main = text === null ? null : reader.add(path, text);
+    const [what, digest] = main === null ? ['file', sum] : ['page', sha256(main)];
     own.push({
       sha256: digest,
-      comparable: file === '' ? digest : sha256(withoutInventory(page ?? file, inventory)),
+      comparable: file === '' ? digest : sha256(maskInventoryDigest(main ?? file, inventory)),
       name: `${what} ${path}`,
-      lines: file === '' ? 0 : countLines(page ?? file),
+      lines: file === '' ? 0 : countLines(main ?? file),
       scripts: [path],
     });
   }
-  return { kinds: reader.kinds(), pieces: reader.pieces(), own };
+  return { kinds: reader.kinds(), pieces: reader.shared(), own };
 }
 
-/** The files that people read. Every other file of a bundle can run. */
+/** Anything that is not one of these documents is treated as executable. */
 const documents =
   /(?:^|\/)(?:(?:plan|inventory)\.json|(?:README|REVIEW|RUNBOOK)\.md|RUNBOOK\.html|SHA256SUMS)$/u;
 
-/** The text of recover.sh, triage.sh or review.sh; empty for a tool. Null: a document, or missing. */
-function otherFile({ directory }: OpenBundle, path: string): string | null {
+/** Returns a script's text, an empty string for other executables, and null for documents. */
+function readExecutable({ directory }: OpenBundle, path: string): string | null {
   if (documents.test(path) || !isFile(join(directory, path))) return null;
   const text = path.endsWith('.sh') ? readText(join(directory, path)) : '';
   return typeof text === 'string' ? text : '';
 }
 
-/** The digest of the inventory, which all plans of a bundle state; null if no plan can be read. */
+/** Reads the inventory digest, which all plans in a bundle share. */
 function inventoryDigest({ directory, sums }: OpenBundle): string | null {
   const path = [...sums.keys()].find((each) => /^(?:[^/]+\/)?plan\.json$/u.test(each));
   const text =
@@ -197,10 +225,10 @@ function inventoryDigest({ directory, sums }: OpenBundle): string | null {
 }
 
 /**
- * A text with zeros for the digest of its inventory, which is the last part of the name of a recovery.
- * Only these digits are replaced, and only if no zeros are there already, so no other change looks the same.
+ * Masks the inventory digest with zeros. Text that already contains the mask is left alone, so that
+ * no other edit can produce the same result.
  */
-function withoutInventory(text: string, inventory: string | null): string {
+function maskInventoryDigest(text: string, inventory: string | null): string {
   if (inventory === null) return text;
   const token = inventory.slice(0, 12);
   const zeros = '0'.repeat(12);
@@ -208,9 +236,9 @@ function withoutInventory(text: string, inventory: string | null): string {
   return text.replaceAll(inventory, '0'.repeat(64)).replaceAll(token, zeros);
 }
 
-/** Names under which the scripts carry several texts. The text in most scripts is the expected one. */
-function checkFunctionCopies(pieces: readonly ReadPiece[]): readonly Diagnostic[] {
-  const usual = new Map<string, ReadPiece>();
+/** Reports copies of a function that differ from its most common version. */
+function checkFunctionCopies(pieces: readonly SharedCode[]): readonly Diagnostic[] {
+  const usual = new Map<string, SharedCode>();
   for (const piece of pieces) {
     const known = usual.get(piece.name);
     if (known === undefined || piece.scripts.length > known.scripts.length) {
@@ -228,7 +256,7 @@ function checkFunctionCopies(pieces: readonly ReadPiece[]): readonly Diagnostic[
   });
 }
 
-/** The digests of a file that `plan review --digests` printed. */
+/** Parses the output of `plan review --digests`. */
 async function readKnown(given: string): Promise<ReadonlySet<string> | Diagnostic> {
   const file = inputName(given);
   const text = await readInput(given);
@@ -247,49 +275,4 @@ async function readKnown(given: string): Promise<ReadonlySet<string> | Diagnosti
     known.add(digest);
   }
   return known;
-}
-
-/** The file that `--known` reads. */
-export function formatDigests({ digests }: ReviewResult): string {
-  return digests.map(({ comparable, name }) => `${comparable}  ${name}\n`).join('');
-}
-
-/** The review for a terminal. */
-export function formatReview(result: ReviewResult, known: string | null): string {
-  const { directory, manifest, scripts, kinds, digests, fresh, functions, engine } = result;
-  const lines = [...functions, ...engine].reduce((sum, each) => sum + each.lines, 0);
-  const head = [
-    `${directory}: ${scripts} scripts of ${kinds.length} kinds${describeAbsentHosts(result.absent)}`,
-    `SHA256SUMS  sha256:${manifest}`,
-    '            Compare this value with the one on paper.',
-    '',
-  ];
-  const body =
-    fresh === null || known === null
-      ? [
-          `Read these pages in this order, and ${functions.length} functions (${lines} lines) once:`,
-          ...kinds.map(({ paths: [path, ...others], lines: own }, index) => {
-            const more = others.length > 0 ? `, and ${others.length} of its kind` : '';
-            return `  ${String(index + 1).padStart(2)}. ${path}: ${own} lines${more}`;
-          }),
-        ]
-      : fresh.length === 0
-        ? [`Nothing is new: every page, function and other file that can run is in ${known}.`]
-        : [
-            `New, not in ${known}: ${fresh.length} of ${digests.length} pages, functions and other files that can run`,
-            ...fresh.map(freshLine),
-          ];
-  return `${[...head, ...body].join('\n')}\n`;
-}
-
-function freshLine({ name, lines, scripts }: NamedDigest): string {
-  if (lines === 0) return `  ${name}`;
-  return `  ${name}: ${lines} lines${name.startsWith('function ') ? `, in ${formatScriptList(scripts)}` : ''}`;
-}
-
-/** `9 scripts: a, b, c and 6 more`. */
-export function formatScriptList(scripts: readonly string[]): string {
-  const shown = scripts.slice(0, 3).join(', ');
-  const more = scripts.length > 3 ? ` and ${scripts.length - 3} more` : '';
-  return `${scripts.length} script${scripts.length === 1 ? '' : 's'}: ${shown}${more}`;
 }

@@ -1,7 +1,5 @@
-// How long compiling takes, and how much memory: printed as ratios, judged by people.
-//
-// npm run bench [-- ROUNDS]. Complete processes of the built program, medians over the rounds. The
-// machine should have nothing else to do.
+// Measures the compile time and memory of the built program. Run it on an idle machine:
+// npm run bench [-- ROUNDS]
 
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,16 +13,21 @@ const rounds = Number(process.argv[2] ?? 7);
 const place = mkdtempSync(join(tmpdir(), 'plan bench '));
 
 interface Cost {
-  /** From start to end, by the clock. */
+  /** Wall-clock time. */
   readonly seconds: number;
-  /** Of the processor: of the user and of the system. */
+  /** User and system CPU time, including child processes such as ShellCheck. */
   readonly busy: number;
   readonly mebibytes: number;
 }
 
-// Written to a descriptor of its own at the very end, when the peak is known.
+// Reports on descriptor 3 at exit. Only /proc has the CPU time of child processes.
 const probe = `data:text/javascript,${encodeURIComponent(
-  "import { writeSync } from 'node:fs'; process.on('exit', () => { const u = process.resourceUsage(); writeSync(3, JSON.stringify([u.maxRSS, u.userCPUTime + u.systemCPUTime])); });",
+  `import { readFileSync, writeSync } from 'node:fs';
+  process.on('exit', () => {
+    const ticks = readFileSync('/proc/self/stat', 'utf8').split(' ').slice(13, 17);
+    const microseconds = ticks.reduce((sum, each) => sum + each * 10_000, 0);
+    writeSync(3, JSON.stringify([process.resourceUsage().maxRSS, microseconds]));
+  });`,
 )}`;
 
 function run(args: readonly string[]): Cost {
@@ -59,6 +62,7 @@ function measure(times: number, args: () => readonly string[]): Cost {
 let made = 0;
 function compile(inventory: string, ...options: readonly string[]): () => readonly string[] {
   return () => {
+    rmSync(join(place, `bundle-${made}`), { recursive: true, force: true });
     made += 1;
     return [cli, 'compile', inventory, '--out', join(place, `bundle-${made}`), ...options];
   };
@@ -80,6 +84,18 @@ function cluster(clients: number): string {
   }));
   const path = join(place, `clients-${clients}.json`);
   writeFileSync(path, JSON.stringify({ cluster: 'bench', hosts: [...servers, ...others] }));
+  return path;
+}
+
+/** Seven servers and 63 clients. A pre-incident bundle holds a full plan for each server. */
+function writeSeventyHosts(): string {
+  const hosts = Array.from({ length: 70 }, (_, n) => ({
+    id: `host-${n + 1}`,
+    addresses: [`10.0.0.${n + 1}`],
+    mode: n < 7 ? 'server' : 'client',
+  }));
+  const path = join(place, 'seventy.json');
+  writeFileSync(path, JSON.stringify({ cluster: 'bench', hosts }));
   return path;
 }
 
@@ -114,10 +130,13 @@ try {
     unchecked,
     `${time} times (processor ${busy}, memory ${memory}; goal: 2)`,
   );
+  row('three servers, with all checks', measure(1, compile(three)));
+  const seventy = writeSeventyHosts();
+  row('70 hosts, without checks', measure(1, compile(seventy, '--no-lint')));
   row(
-    'three servers, with all checks',
-    measure(1, compile(three)),
-    'ShellCheck reads every script',
+    '70 hosts, with all checks',
+    measure(1, compile(seventy, '--require-shellcheck')),
+    '(goal: 10 processor seconds)',
   );
   process.stdout.write('\n');
 

@@ -17,10 +17,11 @@ import { verifyBundle } from '../../compiler/pack/verify.ts';
 import { chooseFromEvidence } from '../../compiler/pipeline/choose.ts';
 import { compileFile, emitFromPlan, readPlanFile } from '../../compiler/pipeline/compile.ts';
 import { readRecord } from '../../compiler/record/read.ts';
-import { buildTimeline } from '../../compiler/record/timeline.ts';
+import { buildTimeline, formatTimeline } from '../../compiler/record/timeline.ts';
 import { diffBundles } from '../../compiler/review/diff.ts';
 import { openDiffInput } from '../../compiler/review/diff-input.ts';
 import { reviewBundle } from '../../compiler/review/review.ts';
+import { edit } from './review/delivered.ts';
 
 const fixtures = fileURLToPath(new URL('../fixtures/releases/', import.meta.url));
 const releases = readdirSync(fixtures);
@@ -191,6 +192,71 @@ describe.each(releases)('of %s', (commit) => {
       );
     }
   });
+});
+
+describe.each(['53a20cd', '2a02352'])('reviewing a bundle of %s', (commit) => {
+  const original = join(place, commit, 'lost');
+  const digests = join(fixtures, commit, 'digests.txt');
+  const script = '02-restore-on-host-1.sh';
+  const editCopy = (change: (text: string) => string) => {
+    const copy = mkdtempSync(join(place, 'edited-'));
+    cpSync(original, copy, { recursive: true });
+    edit(copy, script, change);
+    return copy;
+  };
+
+  test('--known accepts the digests that release printed', async () => {
+    expect((await reviewBundle(original, digests)).result?.fresh).toEqual([]);
+  });
+
+  test.each([
+    /^#!.*\n/u,
+    /^readonly .*\n/mu,
+    /^# -+ (functions|what the page).*\n/mu,
+    /^main\(\) \{.*\n/mu,
+    /$/u,
+  ])('--known notices a command inserted after %s', async (position) => {
+    const { result } = await reviewBundle(
+      editCopy((text) => text.replace(position, '$&reboot\n')),
+      digests,
+    );
+    expect(result?.fresh?.map(({ scripts }) => scripts)).toEqual([[script]]);
+  });
+
+  test('--json lists conditional commands', async () => {
+    const { result } = await reviewBundle(original, null);
+    const commands = result?.kinds.find(({ paths }) => paths.includes(script))?.commands;
+    expect(commands).toContainEqual(
+      expect.stringMatching(/^(\?|run) mv -T -- \S*etcd'? \S+before\/etcd"$/u),
+    );
+  });
+
+  test('diff --json names changed functions, in the runtime and across releases', async () => {
+    const edited = editCopy((text) => text.replace(/^main\(\) \{.*\n/mu, '$&  :\n'));
+    for (const other of [edited, newest]) {
+      const { said } = await inJson(['diff', original, other]);
+      expect(said).toHaveProperty(
+        'result.functions',
+        expect.arrayContaining([expect.objectContaining({ name: 'main', what: 'changed' })]),
+      );
+    }
+  });
+});
+
+test('plan record reads the logs of 2a02352, and leaves backups out of the incident', () => {
+  const archive = join(fixtures, '2a02352/hosts.tar.gz');
+  const entries = ['healthy/host-1', 'finished/host-1', 'finished/host-2'].flatMap(
+    (host) =>
+      readRecord(
+        execFileSync('tar', ['-xzOf', archive, `${host}/plan-recovery/log`], { encoding: 'utf8' }),
+        host,
+      ).entries,
+  );
+  const timeline = buildTimeline(entries);
+  expect(timeline.runs.map(({ status }) => status)).toEqual(Array(8).fill(0));
+  const text = formatTimeline(timeline);
+  expect(text).toContain(`- From ${timeline.runs[2]?.began} `);
+  expect(text).toContain('- Not shown: 2 runs');
 });
 
 // In 7763b7b there was neither evidence nor a record, and no archive.

@@ -25,7 +25,7 @@ sum_again() {
   run bash "${bundle}/review.sh"
   assert_success
   assert_line --partial "$(sha256sum <"${bundle}/SHA256SUMS" | cut -d ' ' -f 1)"
-  assert_line --partial 'All as stated.'
+  assert_line --partial 'All checksums match.'
   refute_line --partial 'DIFFERS'
   find "${bundle}" | sort | diff "${BATS_TEST_TMPDIR}/before" -
 }
@@ -41,8 +41,8 @@ sum_again() {
   sum_again
   run bash "${bundle}/review.sh"
   assert_failure 1
-  assert_line --partial 'function log_in: another text than before'
-  assert_line --partial 'function stop: another text than before'
+  assert_line --partial 'function log_in differs from its other copies'
+  assert_line --partial 'function stop differs from its other copies'
   refute_line --partial 'FAILED'
 }
 
@@ -53,10 +53,10 @@ sum_again() {
   touch -- "${bundle}/.hidden" "${bundle}/-rf" "${bundle}/"$'\e[31m' "${bundle}/x]y" "${bundle}/undo/extra.sh"
   run bash "${bundle}/review.sh"
   assert_failure 1
-  assert_line 'DIFFERS: 04-start-on-host-1.sh, the file: missing, or a link'
-  assert_line 'DIFFERS: RUNBOOK.md, the file: missing, or a link'
+  assert_line 'DIFFERS: 04-start-on-host-1.sh, missing or not a regular file'
+  assert_line 'DIFFERS: RUNBOOK.md, missing or not a regular file'
   for name in .hidden -rf "\$'\\E[31m'" 'x\]y' undo/extra.sh; do
-    assert_line "DIFFERS: ${name}, the file: not of this bundle, remove it"
+    assert_line "DIFFERS: ${name}, not part of this bundle; remove it"
   done
 }
 
@@ -65,11 +65,11 @@ sum_again() {
   touch "${bundle}/SHA256SUMS.sig"
   run bash "${bundle}/review.sh"
   assert_success
-  assert_line --regexp '^Not here, because they run on host-1: [0-9]+ scripts$'
+  assert_line --regexp '^Not included, because they run on host-1: [0-9]+ scripts$'
   rm -- "${bundle}/05-reattach-on-host-2.sh"
   run bash "${bundle}/review.sh"
   assert_failure 1
-  assert_line 'DIFFERS: 05-reattach-on-host-2.sh, the file: missing, or a link'
+  assert_line 'DIFFERS: 05-reattach-on-host-2.sh, missing or not a regular file'
 }
 
 @test "it could not run: 2" {
@@ -80,7 +80,7 @@ sum_again() {
   sed 's/$/\r/' "${bundle}/review.sh" >"${bundle}/copy"
   run bash "${bundle}/copy"
   assert_failure 2
-  assert_line 'It has Windows line ends'
+  assert_line 'ERROR: this file has Windows line endings'
   printf '%064d  ../a\n' 0 >>"${bundle}/SHA256SUMS"
   run bash "${bundle}/review.sh"
   assert_failure 1

@@ -22,9 +22,9 @@ export function createReviewEmitter() {
       const rows = this.add(check) && reader.kinds();
       const text = render(templates.review, {
         title,
-        total: rows.reduce((sum, { page, fresh }) => sum + countLines(page) + fresh.lines, 0),
-        rows: rows.map(({ paths: [path = '', ...others], title: what, page, fresh }) => {
-          return { path, others: others.length, what, lines: countLines(page), fresh };
+        total: rows.reduce((sum, { main, added }) => sum + countLines(main) + added.lines, 0),
+        rows: rows.map(({ paths: [path = '', ...others], title: what, main, added }) => {
+          return { path, others: others.length, what, lines: countLines(main), added };
         }),
         tools: tools.map((tool) => ({ ...tool, path: toolPath(tool) })),
       });

@@ -1,64 +1,71 @@
-// Scripts -> what there is to read: one script of each kind, and each distinct function once.
+// Reduces a bundle to what a reviewer must read: one script of each kind, and each function once.
 
-import { memoize } from '../../util/memoize.ts';
 import { sha256 } from '../../util/sha256.ts';
 import { splitScript, stripValues, summarizeScript } from '../parts.ts';
 
-/** Scripts that differ only in quoted values: in host ids, addresses, paths and the like. */
+/** Scripts that differ only in values such as host ids, addresses and paths. */
 export interface ScriptKind {
   readonly paths: string[];
-  /** The title and the page of the first. */
+  /** The title, full text and main section of the first script. */
   readonly title: string;
-  readonly page: string;
-  /** How many functions no kind before it has, and their lines. */
-  readonly fresh: { functions: number; lines: number };
+  readonly text: string;
+  readonly main: string;
+  /** The functions that no earlier kind contains. */
+  readonly added: { functions: number; lines: number };
 }
 
-/** A function, or the frame, that is read once for all scripts that have it. */
-export interface ReadPiece {
+/** A function or the runtime, with the scripts that contain it. */
+export interface SharedCode {
   readonly name: string;
   readonly digest: string;
   readonly lines: number;
-  readonly isFrame: boolean;
+  readonly isRuntime: boolean;
   readonly scripts: string[];
 }
 
-/** Takes scripts one at a time, because all of them together may not fit in memory. */
+/** The name of the runtime in digest files and --json output, kept from earlier releases. */
+export const runtimeName = 'frame';
+
+/** Takes scripts one at a time, because a large bundle may not fit in memory. */
 export function createReadingList() {
   const kinds = new Map<string, ScriptKind>();
-  const pieces = new Map<string, ReadPiece>();
+  const shared = new Map<string, SharedCode>();
   return {
     kinds: () => [...kinds.values()],
-    pieces: () => [...pieces.values()],
-    /** Returns the page of the script. */
+    shared: () => [...shared.values()],
+    /** Returns the script's main section. */
     add(path: string, text: string): string {
-      const { page, functions, frame } = splitScript(text);
-      const shape = stripValues(page);
-      const known = kinds.get(shape);
-      const fresh = { functions: 0, lines: 0 };
-      if (known === undefined) {
-        kinds.set(shape, { paths: [path], title: summarizeScript(text).title, page, fresh });
-      } else known.paths.push(path);
-      const all = [...functions, ...(frame === '' ? [] : [{ name: 'frame', text: frame }])];
-      for (const each of all) {
-        const piece = pieces.get(each.text);
-        piece?.scripts.push(path);
-        if (piece !== undefined) continue;
-        const lines = countLines(each.text);
-        const isFrame = each.text === frame;
-        const digest = digestOf(each.text);
-        pieces.set(each.text, { name: each.name, digest, lines, isFrame, scripts: [path] });
-        fresh.functions += 1;
-        fresh.lines += lines;
+      const { main, functions, runtime } = splitScript(text);
+      const shape = stripValues(main);
+      const kind = kinds.get(shape) ?? {
+        paths: [],
+        title: summarizeScript(text).title,
+        text,
+        main,
+        added: { functions: 0, lines: 0 },
+      };
+      kinds.set(shape, kind);
+      kind.paths.push(path);
+      for (const { name, text: code } of [...functions, { name: runtimeName, text: runtime }]) {
+        const known = shared.get(code);
+        known?.scripts.push(path);
+        if (known !== undefined || code === '') continue;
+        const lines = countLines(code);
+        shared.set(code, {
+          name,
+          digest: sha256(code),
+          lines,
+          isRuntime: code === runtime,
+          scripts: [path],
+        });
+        kind.added.functions += 1;
+        kind.added.lines += lines;
       }
-      return page;
+      return main;
     },
   };
 }
 
-const digestOf = memoize(sha256);
-
-/** How many lines a text has. */
 export function countLines(text: string): number {
   return text.replace(/\n$/u, '').split('\n').length;
 }

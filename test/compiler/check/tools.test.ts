@@ -5,6 +5,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vite
 import { checkSyntax } from '../../../compiler/check/bash.ts';
 import { checkScripts } from '../../../compiler/check/check.ts';
 import { findShellcheckProblem } from '../../../compiler/check/find-shellcheck.ts';
+import { readDistinctScripts } from '../../../compiler/check/shapes.ts';
 import { lintScripts } from '../../../compiler/check/shellcheck.ts';
 
 const good = '#!/usr/bin/env bash\nprintf \'%s\\n\' "$1"\n';
@@ -86,6 +87,21 @@ test('of our scripts what the inventory determines is read, and the functions on
   };
   expect(await linesOf(false)).toEqual([5]);
   expect(await linesOf(true)).toEqual([5, 11]);
+});
+
+test.each([
+  ["run 'alpha' 10.0.0.1 # it's alpha", "run 'beta-2' 10.0.0.2 # beta", 1],
+  ['die "alpha is $state"', 'die "beta is $state"', 1],
+  ["run '/data'", "run '/$data'", 2],
+  ["run '/data'", "run '/o\u2019brien'", 2],
+  ['run "$1"', 'run $1', 2],
+  ['run "$a"', 'run "$b"', 2],
+  ['# shellcheck disable=SC2086', '# a comment', 2],
+  ['# ---- functions\na() { :; }', '# ---- functions\nb() { :; }', 2],
+])('%j and %j have %i shape(s) to lint', (first, second, count) => {
+  writeFileSync(join(folder, 'a.sh'), first);
+  writeFileSync(join(folder, 'b.sh'), second);
+  expect(readDistinctScripts(folder, ['a.sh', 'b.sh'])).toHaveLength(count);
 });
 
 /** A program that prints this version, and does this when it lints. */

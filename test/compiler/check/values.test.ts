@@ -92,8 +92,8 @@ release.each(['0.8.0', '0.11.0'])(
 test('scripts are taken apart as with plain values', () => {
   const shapes = (value: (n: number) => string) =>
     filesOf(value).flatMap(({ text }) => {
-      const { functions, frame } = splitScript(text);
-      return isRecoveryScript(text) ? [[...functions.map(({ name }) => name), frame.length]] : [];
+      const { functions, runtime } = splitScript(text);
+      return isRecoveryScript(text) ? [[...functions.map(({ name }) => name), runtime.length]] : [];
     });
   expect(shapes((n) => `o\u2019brien\\' ${n}\\`)).toEqual(shapes((n) => `plain ${n}`));
 });

@@ -11,7 +11,7 @@ test('the review sheet is one page, with every kind of script once', () => {
   const rows = [...sheet.matchAll(/^\| \[ \] \| `(.+?)`(?: and (\d+) more)?/gmu)];
   const alike = rows.reduce((sum, [, , more = '0']) => sum + Number(more), 0);
   expect(rows.length + alike).toBe(scripts.length);
-  expect(sheet).toContain('`05-reattach-on-s-2.sh` and 1 more with other values');
+  expect(sheet).toContain('`05-reattach-on-s-2.sh` and 1 more with different values');
 });
 
 test.each([

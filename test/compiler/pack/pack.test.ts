@@ -155,8 +155,8 @@ describe('the archives', () => {
       spawnSync('bash', ['-c', command], { cwd: on, encoding: 'utf8' });
     const good = sh(`${line} && ${more}`);
     expect(good.stderr).toBe('');
-    expect(good.stdout).toContain('Not here, because they run on s-1: ');
-    expect(good.stdout).toContain('All as stated.');
+    expect(good.stdout).toContain('Not included, because they run on s-1: ');
+    expect(good.stdout).toContain('All checksums match.');
     writeFileSync(join(on, 'SHA256SUMS.sig'), 'a signature');
     expect(sh('bash review.sh').status).toBe(0);
     rmSync(join(on, 'undo/undo-on-s-3.sh'));

@@ -124,7 +124,7 @@ test.each<readonly [string, () => string, string]>([
   [
     'a guard less',
     () => byHand(first, (text) => text.replace('\n  has_tools\n', '\n')),
-    `  guard has_tools removed in 1 script: ${first}\n`,
+    `  check has_tools removed in 1 script: ${first}\n`,
   ],
   [
     'a value',
@@ -142,7 +142,7 @@ test.each<readonly [string, () => string, string]>([
       byHand(first, (text) =>
         text.replace(/^( {2}has_tools\n)( {2}is_host.*\n)/mu, (_, a: string, b: string) => b + a),
       ),
-    `  guard order changed in 1 script: ${first}\n`,
+    `  check order changed in 1 script: ${first}\n`,
   ],
   [
     'a step less',

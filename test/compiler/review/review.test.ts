@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { formatDigests, formatReview, reviewBundle } from '../../../compiler/review/review.ts';
+import { formatDigests, formatReview } from '../../../compiler/review/format-review.ts';
+import { reviewBundle } from '../../../compiler/review/review.ts';
 import { inventoryOf } from '../world.ts';
 import {
   edit,

@@ -1,0 +1,36 @@
+// Reads scripts of format plan/3, which listed commands in comments and had finer-grained digests.
+
+export function isPlan3Script(text: string): boolean {
+  return text.includes('\n# --- page\n');
+}
+
+/** Lists the commands documented under each step: `$ ...` always runs, `? ...` only if needed. */
+export function listPlan3Steps(main: string) {
+  const steps = main.matchAll(/^ {2}begin .*\n {2}(\w+).*\n(?: {4}.*\n)*((?: {2}#.*\n)*)/gmu);
+  return [...steps].map(([, name = '', comments = '']) => ({
+    name,
+    lines: comments.split('\n').flatMap((line) => line.replace(/^ {2}# ?/u, '') || []),
+  }));
+}
+
+/** Splits a script into the texts that plan/3 computed digests of. */
+export function splitPlan3Script(text: string) {
+  const [header = '', main = '', functions = '', ...runtime] = text.split(
+    /^(?=# --- (?:page$|functions:|engine:))/mu,
+  );
+  return {
+    // The header had no digest, so any code in it counts as unreviewed.
+    main: [...splitBlocks(header), main],
+    functions: splitBlocks(functions),
+    runtime: splitBlocks(runtime.join('')),
+  };
+}
+
+/** Splits code into functions and paragraphs of settings, each with the comment above it. */
+function splitBlocks(text: string): readonly string[] {
+  return (
+    text.match(
+      /(?:^#.*\n)*^(?:\w+\(\) [{(]\n[\s\S]*?^[})].*|[^#\n].*(?:\n(?!\w+\(\) [{(]$).+)*)/gmu,
+    ) ?? []
+  );
+}
