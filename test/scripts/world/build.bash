@@ -133,6 +133,7 @@ build_database() {
   done
   jq -cn -L "${WORLD_HOME}/model" 'include "database"; create_database($ARGS.positional)' --args "${nodes[@]}" \
     >"${STATE_DIR}/database/app.json"
+  deploy_database app
 }
 
 # Every host that the inventory does not call alive loses its power, or its machine.
@@ -148,8 +149,10 @@ cause_incident() {
   done
   take host recovery
   if is "host/${host}/state" replaced; then
+    # The operator has put back everything except etcd/.
     give_certificates "${host}"
     give_config "${host}" server "first-secret-of-${host}"
+    write_file "${DATA}/instances/db-1/base" 'the data of Postgres'
   fi
   switched_on "${host}"
   settle_events

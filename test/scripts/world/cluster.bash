@@ -144,3 +144,11 @@ check_tls() {
   TLS_STATUS=56 TLS_ERROR='remote error: tls: expired certificate'
   [[ "${certificate}" == "${issued}" ]] || openssl verify -CAfile "${ca_file}" "${certificate_file}" &>/dev/null
 }
+
+# Postgres needs its data and, in a Swarm, a service that is bound to the host's present node.
+runs_postgres() {
+  local host="$1" node DATA
+  data_of "${host}"
+  take node "host/${host}/node"
+  [[ -d "${DATA}/instances/db-1" ]] && { is orchestrator systemd || is "database-service/${host}" "${node:-none}"; }
+}

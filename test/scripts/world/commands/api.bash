@@ -95,12 +95,13 @@ reply_join_token() {
   reply 200 "{\"token\":\"${token}\",\"server_urls\":[\"${SCHEME}://${AUTHORITY}\"]}"
 }
 
-# Sets REPORTING and STOPPED to JSON lists: the hosts that report, and those whose Postgres has no Swarm service.
+# Sets REPORTING and STOPPED to JSON lists: the hosts that report, and those whose Postgres does not run.
 list_database_hosts() {
-  local host node
+  local host
   REPORTING='' STOPPED=''
   for host in "${HOSTS[@]}"; do
     if is_reporting "${host}"; then REPORTING+=",\"${host}\""; fi
+    runs_postgres "${host}" || STOPPED+=",\"${host}\""
   done
   REPORTING="[${REPORTING#,}]" STOPPED="[${STOPPED#,}]"
 }

@@ -4,6 +4,7 @@
 serve_engine() {
   case "${METHOD} ${ROUTE}" in
     'POST /swarm/join') join_swarm ;;
+    'POST /networks/create' | 'POST /services/create') create_object ;;
     *) unsupported "engine ${METHOD} ${ROUTE}" ;;
   esac
 }
@@ -25,4 +26,15 @@ join_swarm() {
   add_node "${WORLD_HOST}" "${BASH_REMATCH[1]}"
   schedule_tasks
   reply 200 ''
+}
+
+create_object() {
+  local name file
+  is "host/${WORLD_HOST}/swarm" manager || reply 503 '{"message":"This node is not a swarm manager."}'
+  take_json_string name /dev/stdin Name <<<"${BODY}"
+  file="network/${name}"
+  if [[ "${ROUTE}" == /services/create ]]; then file="database-service/${name#postgres-}"; fi
+  [[ ! -e "${STATE_DIR}/${file}" ]] || reply 409 '{"message":"name conflicts with an existing object"}'
+  if [[ "${BODY}" =~ node.id==([^\"]+) ]]; then put "${file}" "${BASH_REMATCH[1]}"; else put "${file}" overlay; fi
+  reply 201 "{\"ID\":\"${name}\"}"
 }

@@ -2,7 +2,7 @@
 # docker: the commands that read. Objects have the Engine's JSON shape, reduced to the fields that matter here.
 
 is_mutation() {
-  [[ "$1" == kill || "${2:-}" =~ ^(update|scale|init|leave|demote|promote|rm|deploy)$ ]] && [[ "$*" != *--help* ]]
+  [[ "$1" == kill || "${2:-}" =~ ^(update|scale|init|leave|demote|promote|rm|deploy)$ ]] && [[ "$*" != *plan-recovery-query* ]]
 }
 
 daemon_error() {
@@ -21,7 +21,11 @@ respond() {
     return 1
   fi
   if [[ "$1" =~ ^(node|service|stack)$ ]]; then require_manager; fi
-  if [[ "${MARK}" == M ]]; then
+  if [[ "$*" =~ \ (label=pgedge\.|postgres-|plan-recovery-query) ]]; then
+    load commands/docker-postgres
+    respond_for_postgres "$@"
+    return
+  elif [[ "${MARK}" == M ]]; then
     load commands/docker-changes
     change_swarm "$@"
     return
@@ -31,6 +35,7 @@ respond() {
     info) print_info ;;
     ps) list_containers ;;
     'inspect '*) inspect object "${WORDS[@]:1}" ;;
+    'network ls') (cd "${STATE_DIR}/network" && printf '%s\n' bridge host none *) ;;
     'node ls') list_nodes ;;
     'node inspect') inspect node "${WORDS[@]:2}" ;;
     'service ls') list_services ;;
@@ -150,6 +155,9 @@ list_services() {
       esac
     done
     printf '%s\n' "${service##*/}"
+  done
+  for service in "${STATE_DIR}"/database-service/*; do
+    if [[ -z "${FILTERS[*]}" ]]; then printf 'postgres-%s\n' "${service##*/}"; fi
   done
 }
 

@@ -27,13 +27,16 @@ list_keys() {
 
 # The Control Plane compresses large values.
 print_value() {
-  local key="$1" id="${1##*/}"
+  local key="$1" id="${1##*/}" data
   local -a query=(jq -cj -L "${WORLD_HOME}/model")
   case "${key}" in
     */hosts/*) printf '{"id":"%s"}' "${id}" ;;
     */databases/*) "${query[@]}" '{database_id: .id, state}' "${STATE_DIR}/database/${id}.json" ;;
     */database_specs/*) "${query[@]}" 'include "database"; stored_spec' "${STATE_DIR}/database/${id}.json" ;;
-    */resource_state/*) "${query[@]}" 'include "database"; resource_state' "${STATE_DIR}/database/${id}.json" | gzip -n ;;
+    */resource_state/*)
+      take data "host/${WORLD_HOST}/data"
+      "${query[@]}" "include \"database\"; resource_state(\"${data}\")" "${STATE_DIR}/database/${id}.json" | gzip -n
+      ;;
     *)
       find_key_file "${key}"
       printf '%s' "$(<"${KEY_FILE}")"

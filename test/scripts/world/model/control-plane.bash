@@ -119,10 +119,26 @@ advance_job() {
   put "job/${job}/error" "${outcome#* }"
   case "${type} ${outcome}" in
     'remove_host completed') remove_host_record "${entity}" ;;
-    'update completed') edit_database "${entity}" 'include "database"; .state = "available" | create_instances' ;;
+    'update completed') deploy_database "${entity}" ;;
     'update '*) edit_database "${entity}" '.state = "failed"' ;;
     *) ;;
   esac
+}
+
+# Makes the instances, their data and their Swarm services match the spec.
+deploy_database() {
+  local id="$1" database host node
+  edit_database "${id}" 'include "database"; .state = "available" | create_instances'
+  take database "database/${id}.json"
+  rm -f -- "${STATE_DIR}"/database-service/*
+  put "network/${id}-database" overlay
+  for host in "${HOSTS[@]}"; do
+    [[ "${database}" == *"\"host_id\":\"${host}\""* ]] || continue
+    data_of "${host}"
+    [[ -d "${DATA}/instances/db-1" ]] || mkdir -p "${DATA}/instances/db-1"
+    take node "host/${host}/node"
+    put "database-service/${host}" "${node}"
+  done
 }
 
 # edit_database ID JQ_ARGUMENT...

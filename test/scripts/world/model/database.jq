@@ -18,8 +18,7 @@ def create_database($hosts):
     spec: {database_name: "app", postgres_version: "18.4", spock_version: "5", port: 5432, memory: "8.6GB",
       nodes: [$hosts | to_entries[] | {name: "n\(.key + 1)", host_ids: [.value]}
         + if .key == 1 then {source_node: "n1"} else {} end],
-      database_users: [{username: "admin", db_owner: true}]}}
-  | create_instances;
+      database_users: [{username: "admin", db_owner: true}]}};
 
 # Only etcd has the spec with its passwords.
 def stored_spec:
@@ -45,3 +44,23 @@ def judge_update($database; $removed; $reporting):
     elif $wanted - ($reporting - $removed) != [] then "hang"
     elif [$database.instances[]?.host_id] - $removed - $reporting != [] then "hang"
     else "ok" end;
+
+# The Swarm service of an instance, as it was created in the first Swarm.
+def service_spec($database):
+  {Name: "postgres-\(.host_id)",
+    Labels: {"pgedge.component": "postgres", "pgedge.database.id": $database, "pgedge.host.id": .host_id,
+      "pgedge.instance.id": .id},
+    TaskTemplate: {ContainerSpec: {Image: "pgedge-postgres:18.4", Mounts: []}, Networks: [{Target: "network-1"}],
+      Placement: {Constraints: ["node.id==nd1x\(.host_id / "-" | add)"]}}};
+
+# What etcd holds at /resource_state/ID. $data is the data directory of the host that asks.
+def resource_state($data):
+  def per_instance(key; attributes): [.instances[]? | {(key): {attributes: attributes}}] | add // {};
+  .id as $id | {state: {resources: {
+    "database.instance": per_instance(.id; {connection_info: {PeerHost: .host_id, PeerPort: 5432}}),
+    "filesystem.dir": per_instance("\(.id)-data"; {host_id, full_path: "\($data)/instances/db-1"}),
+    "common.postgres_certs": per_instance(.id; "database-secret" | @base64
+      | {ca_cert: ., superuser_cert: ., superuser_key: .}),
+    "swarm.postgres_service_spec": per_instance(.id; {spec: service_spec($id)}),
+    "swarm.network": {($id): {attributes: {name: "\($id)-database", network_id: "network-1", driver: "overlay",
+      scope: "swarm", subnet: "10.128.148.192/26", gateway: "10.128.148.193"}}}}}};

@@ -1,0 +1,34 @@
+# shellcheck shell=bash
+# docker, for the Postgres services and for the temporary service that queries one. A host has at most one
+# Postgres service, postgres-HOST, and database-service/HOST holds the node to which it is bound.
+
+respond_for_postgres() {
+  local host
+  case "$1 $2" in
+    'ps '*)
+      load cluster
+      if runs_postgres "${WORLD_HOST}"; then printf 'postgres-%s\n' "${WORLD_HOST}"; fi
+      ;;
+    'exec '*) run_psql "$@" ;;
+    'service ls')
+      for host in "${STATE_DIR}"/database-service/*; do
+        host="${host##*/}"
+        if [[ "$*" != *pgedge.instance.id=* || "$*" == *"-${host//-/}" ]]; then printf 'postgres-%s\n' "${host}"; fi
+      done
+      ;;
+    'service inspect')
+      jq -n -L "${WORLD_HOME}/model" 'include "database"; [inputs | .id as $id | .instances[] | {Spec: service_spec($id)}
+        | select(IN(.Spec.Name; $ARGS.positional[]))]' /dev/null "${STATE_DIR}"/database/*.json --args "${@:3}"
+      ;;
+    'service create') run_psql "$@" >"${STATE_DIR}/query-output" ;;
+    'service ps') printf 'Complete 1 second ago\n' ;;
+    'service logs') cat -- "${STATE_DIR}/query-output" ;;
+    'service rm') rm -- "${STATE_DIR}/query-output" ;;
+    *) unsupported "$*" ;;
+  esac
+}
+
+run_psql() {
+  load commands/psql
+  respond "$@"
+}
