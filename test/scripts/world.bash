@@ -116,7 +116,7 @@ pin() { in_world pin_snapshot "$1"; }
 # find_script BUNDLE/SCRIPT: its file, into SCRIPT; where it runs, into HOST.
 find_script() {
   SCRIPT="${GENERATED}/$1"
-  HOST=$(sed -n 's/^# .*Run it as root on \([^ ]*\) (.*/\1/p; /^$/q' "${SCRIPT}")
+  HOST=$(sed -n 's/^# .*Run as root on \([^ ]*\) (.*/\1/p; /^$/q' "${SCRIPT}")
 }
 
 # run_script BUNDLE/SCRIPT [OPTION...]: on its host. Like run; what it says is in output.
@@ -149,7 +149,7 @@ on_machine() {
 options_for() {
   local script="${GENERATED}/$1" host off='' own
   OPTIONS_FOR=()
-  if grep -q "^readonly OPTIONS='--fenced'" "${script}"; then
+  if grep -q '^#   --fenced ' "${script}"; then
     IFS= read -r own <"${WORLD}/state/recovery"
     for host in $(in_world hosts); do
       [[ "${host}" == "${own}" || "$(<"${WORLD}/state/host/${host}/cp")" != off ||
@@ -157,8 +157,8 @@ options_for() {
     done
     if [[ -n "${off}" ]]; then OPTIONS_FOR+=(--fenced "${off}"); fi
   fi
-  if grep -q "^readonly OPTIONS='--swarm-token-file'" "${script}"; then
-    if grep -qE "^  run enter_swarm 'worker'" "${script}"; then
+  if grep -q '^#   --swarm-token-file ' "${script}"; then
+    if grep -q '^#   --swarm-token-file .* worker ' "${script}"; then
       OPTIONS_FOR+=(--swarm-token-file /root/worker-token)
     else
       OPTIONS_FOR+=(--swarm-token-file /root/manager-token)
@@ -267,7 +267,7 @@ look_act_again() {
   : >"${WORLD}/journal"
   run_script "$1" "${OPTIONS_FOR[@]}"
   assert_ended 3
-  assert_line 'change() {'
+  assert_line --partial 'With --apply, this script will:'
   assert_equal "$(changes)" ''
   assert_unchanged "${WORLD}/tmp/before"
   assert_sound
@@ -353,9 +353,9 @@ data_tree() {
 
 # lasting: of a fingerprint, what must be the same however often the script was interrupted.
 lasting() {
-  grep -vE 'plan-recovery/(log|seal|[^/]*/old-logins)(\||$)|/half-joined-|plan-recovery/snapshots|/specs/|-join-[^/]*\.done(\||$)' \
-    | grep -vE '  state/(host/[^/]*/(seen|container|api|old-runs)|service/[^/]*/(task|task-state)|task-number|job|names)' \
-    | grep -vE '  state/members/|  state/job-number'
+  grep -vE -e 'plan-recovery/(log|seal|[^/]*/old-logins)(\||$)|/attempt-|plan-recovery/snapshots|/specs/' \
+    -e '-join-[^/]*\.done(\||$)' -e '  state/(members/|job|names|(task|boot)-number)' \
+    -e '  state/(host/[^/]*/(seen|container|api|forced-mode|cluster|swarm-next)|service/[^/]*/task)'
 }
 
 # members_now: the recovered cluster, without ids that chance makes.
@@ -419,7 +419,7 @@ assert_sound() {
     tr '\0\036' ' \n' <"${WORLD}/journal" | grep -E "${secrets}" \
       | batslib_decorate 'a secret in an argument list' | fail
   fi
-  find "${WORLD}/disk" -type f -path '*/plan-recovery/*' ! -path '*/before*/*' ! -path '*/half-joined-*' \
+  find "${WORLD}/disk" -type f -path '*/plan-recovery/*' ! -path '*/before*/*' ! -path '*/attempt-*' ! -name '*.tar' \
     ! -path '*/undone*' ! -path '*/copy/*' ! -name '*.db' ! -path '*/half/*' ! -path '*/new/*' -print0 \
     | xargs -0 -r grep -lE "${secrets}" >"${WORLD}/tmp/secrets" || true
   if [[ -s "${WORLD}/tmp/secrets" ]]; then

@@ -12,7 +12,7 @@ def lines($prefix): to_entries[] | .key as $key | [.value] | flatten[] | values 
   (.hosts | to_entries[] | (.key + 1) as $number | .value | .id as $id
     | (.addresses[] | select(test("^[0-9.]+$|:") | not) | "names/\(.) 192.168.105.\($number)"),
       ({
-        mode, addresses, service, data: .dataDirectory, "machine-id": (.machineId // "none"),
+        mode, addresses, service, data: .dataDirectory, "machine-id": (.machineId // "5f3c1d0e9b8a47d6a2c4e6f801234\(100 + $number)"),
         state: (.state // if $id == $recovery.host then "alive" else "returning" end),
         "api-port": .ports.api, "client-port": .ports.etcdClient, "peer-port": .ports.etcdPeer,
         config: ({orchestrator: "systemd", host_id: $id, data_dir: .dataDirectory, http: {port: .ports.api}} | tojson)

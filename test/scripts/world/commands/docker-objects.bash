@@ -60,18 +60,21 @@ describe_object() {
 }
 
 describe_container() {
-  local container="$1" data source port key_root image
+  local container="$1" data source port key_root image target mounts
   take data "host/${WORLD_HOST}/data"
   take source "host/${WORLD_HOST}/mounted" "${data}"
   take port "host/${WORLD_HOST}/api-port"
   take port "host/${WORLD_HOST}/really-port" "${port}"
   take key_root key-root
   take image image
+  printf -v mounts ',{"Type":"bind","Source":"%s","Destination":"%s"}' /var/run/docker.sock{,} "${source}" "${data}"
+  take target "host/${WORLD_HOST}/container-mount"
+  mounts+="${target:+,{\"Type\":\"bind\",\"Source\":\"${target#*|}\",\"Destination\":\"${target%%|*}\"\}}"
   printf -v JSON '{"Id":"%s","State":{"Status":"running","Running":true},
     "Config":{"Image":"%s","Env":["PGEDGE_HOST_ID=%s","PGEDGE_DATA_DIR=%s","PGEDGE_HTTP__PORT=%s"%s]},
-    "Mounts":[{"Type":"bind","Source":"%s","Destination":"%s"},{"Type":"bind","Source":"%s","Destination":"%s"}]}' \
+    "Mounts":[%s]}' \
     "${container}" "${image}" "${WORLD_HOST}" "${data}" "${port}" "${key_root:+,\"PGEDGE_ETCD_KEY_ROOT=${key_root}\"}" \
-    /var/run/docker.sock{,} "${source}" "${data}"
+    "${mounts#,}"
 }
 
 describe_task() {

@@ -98,10 +98,14 @@ fake_ip() {
   esac
 }
 
-# Only the certificates of Swarm nodes are faked: on a disk, or at the port of a manager.
+# Fakes the certificates of Swarm nodes, and the random part of a recovery id. That part changes only when another
+# cluster has started, so that an interrupted run can be compared with an uninterrupted one.
 fake_openssl() {
-  local node swarm
-  if [[ "$*" =~ ^s_client.*\ -connect\ ([^ ]+) ]]; then
+  local node swarm number
+  if [[ "$1" == rand ]]; then
+    take number cluster-changes 0
+    printf '5eed%08x\n' "${number}"
+  elif [[ "$*" =~ ^s_client.*\ -connect\ ([^ ]+) ]]; then
     load cluster
     connect "${BASH_REMATCH[1]}"
     if [[ "${LISTENER}" != swarm ]]; then

@@ -65,6 +65,7 @@ make_current() {
   take previous current old
   if [[ "${previous}" == "${cluster}" ]]; then return 0; fi
   put current "${cluster}"
+  next_number _ cluster-changes
   if [[ "${previous}" == old ]]; then return 0; fi
   for host in "${HOSTS[@]}"; do
     take mode "host/${host}/mode"

@@ -228,6 +228,8 @@ start_container() {
   take task task-number
   put "service/${service}/task-state" running
   put "host/${host}/container" "c0ffee${task}"
+  take source "service/${service}/mounts"
+  put "host/${host}/container-mount" "${source}"
   put "host/${host}/forced-mode" "${mode}"
   start_control_plane "${host}"
 }
