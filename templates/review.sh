@@ -24,13 +24,15 @@ report_mismatch() {
 
 read_manifest() {
   local line path
-  while IFS= read -r line || [[ -n "${line}" ]]; do
+  local -a lines
+  mapfile -t lines <SHA256SUMS
+  for line in "${lines[@]}"; do
     path="${line:66}"
     if [[ ! "${line}" =~ ^[0-9a-f]{64}"  "[^/] || "/${path}/" == */../* ]]; then
       report_mismatch SHA256SUMS "line ${line@Q} is invalid"
     fi
     LISTED["./${path}"]=1
-  done <SHA256SUMS
+  done
 }
 
 # A per-host archive omits the scripts of other hosts, but never only some scripts of a host.

@@ -53,6 +53,7 @@ run_documented() {
 }
 
 readme="${workdir}/clone/README.md"
+# shellcheck disable=SC2312 # if the server fails, so does the read below
 exec {api_output}< <(exec node --import tsx test/tools/recorded-api.ts "${workdir}/stack.yaml")
 api_pid=$!
 read -r -t 60 -u "${api_output}" api_url

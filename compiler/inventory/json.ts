@@ -177,6 +177,13 @@ function syntaxProblem(
 ): { readonly words: string; readonly remedy: string; readonly part: Range } {
   const token = text.slice(offset, offset + Math.min(length, 200));
   const code = printParseErrorCode(error);
+  if (token.startsWith('```')) {
+    return {
+      words: 'a Markdown code fence',
+      remedy: 'Remove this line.',
+      part: { offset, length },
+    };
+  }
   if (code === 'InvalidCharacter') {
     const at = token.search(/\p{Cc}/u);
     return {

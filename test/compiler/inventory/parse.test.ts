@@ -405,3 +405,8 @@ describe('as people save it', () => {
     expect(first?.remedy).toContain('plan init --example');
   });
 });
+
+test('a pasted Markdown code fence is named as the cause', () => {
+  const { diagnostics } = parseInventory('```json\n{}\n```\n', 'pasted.json');
+  expect(diagnostics[0]).toMatchObject({ line: 1, what: 'not JSON: a Markdown code fence' });
+});
