@@ -1,0 +1,47 @@
+# On another port a healthy cluster looks like a lost one, and with another ID or mode a host joins as someone else.
+require_config_as_planned() {
+  local file="${CONFIG_FILE}" mode='client'
+  if is_config_from_backup; then file="${SCRATCH}/backup/files${CONFIG_FILE}"; fi
+  if ! jq -ne 'input | objects' "${file}" >/dev/null 2>&1; then
+    die 78 "${CONFIG_FILE} is missing or is not valid JSON" \
+      "restore ${HOST}'s configuration, or correct systemd.configFile in the inventory"
+  fi
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then mode='server'; fi
+  require_setting "${file}" orchestrator systemd unset
+  require_setting "${file}" data_dir "${DATA_DIR}" unset
+  require_setting "${file}" host_id "${HOST}" "${HOSTNAME%%.*}"
+  require_setting "${file}" http.port "${API_URL##*:}" 3000
+  require_setting "${file}" etcd_mode "${mode}" server
+}
+
+require_setting() {
+  local file="$1" key="$2" expected="$3" default="$4"
+  local actual environment environment_files command_line variable="PGEDGE_${key//./__}"
+  actual=$(jq -r --arg default "${default}" ".${key} // \$default" "${file}")
+  if [[ "${actual%/}" == "${expected}" ]] || [[ "${actual}" == /* && "${actual}" -ef "${expected}" ]]; then return; fi
+
+  # Flags and the environment take precedence over the file.
+  environment=$(get_unit_property Environment)
+  environment_files=$(get_unit_property EnvironmentFiles)
+  command_line=$(get_unit_property ExecStart)
+  if [[ " ${environment//\"/} " == *" ${variable^^}=${expected} "* ]]; then
+    return
+  elif [[ -n "${environment_files}" || "${command_line}" == *" --${key//_/-}"* ]]; then
+    warn "could not verify that ${key} is ${expected}: it is ${actual} unless ${SERVICE} overrides it"
+  else
+    die 78 "${key} is ${actual} on this machine, but ${expected} in the inventory" \
+      "set ${key} in ${CONFIG_FILE}, or correct the inventory and compile again"
+  fi
+}
+
+# Succeeds if this host's backup has a configuration, and this machine has none or only the package's default.
+is_config_from_backup() {
+  local saved="${CREDENTIALS_DIR:-${DATA_DIR}}/files${CONFIG_FILE}"
+  if [[ ! -s "${saved}" ]] || cmp -s -- "${saved}" "${CONFIG_FILE}"; then return 1; fi
+  [[ ! -s "${CONFIG_FILE}" ]] || jq -e 'keys == ["data_dir", "orchestrator"]' "${CONFIG_FILE}" >/dev/null 2>&1
+}
+
+install_config() {
+  run install -D -m 600 --backup=numbered -- "${CREDENTIALS_DIR}/files${CONFIG_FILE}" "${CONFIG_FILE}"
+  run sync -f -- "${CONFIG_FILE}"
+}

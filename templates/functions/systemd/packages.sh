@@ -1,0 +1,34 @@
+# The Control Plane looks for Postgres only after it has become a voting member, and exits if there is none. In a
+# cluster of two, that loses quorum again.
+require_postgres_packages() {
+  local packages
+  if ! packages=$(get_installed_packages); then
+    die 69 'could not list the installed packages' 'repair dpkg-query or rpm, then run this script again'
+  fi
+  if ! has_usable_postgres "${packages}"; then
+    die 69 'pgEdge Postgres and Spock are not installed, so the Control Plane would exit' \
+      'install the same pgedge-* packages as on the other hosts (Postgres, Spock, Patroni, pgBackRest), then run this script again'
+  fi
+}
+
+# Prints the name and version of each package. Like the Control Plane, it chooses the tool by the distribution.
+get_installed_packages() {
+  if grep -Eq '^ID(_LIKE)?=.*debian' /etc/os-release; then
+    # shellcheck disable=SC2016  # fields of dpkg-query
+    with_timeout 30 dpkg-query --show --showformat '${db:Status-Status} ${Package} ${Version}\n' | sed -n 's/^installed //p'
+  else
+    with_timeout 30 rpm --query --all --queryformat '%{NAME} %{VERSION}\n'
+  fi
+}
+
+has_usable_postgres() {
+  local packages="$1"
+  local majors major
+  majors=$(sed -En 's/^pgedge-postgresql-?([0-9]+) .*/\1/p' <<<"${packages}")
+  for major in ${majors}; do
+    if grep -Eq "^pgedge-(postgresql-${major}-spock[0-9]+|spock[0-9]+_${major}) " <<<"${packages}"; then return 0; fi
+  done
+  # Since 1.0, the Control Plane accepts any Postgres that has a pg_config, with or without Spock.
+  if ! grep -q '^pgedge-control-plane [1-9]' <<<"${packages}"; then return 1; fi
+  { type -P pg_config || compgen -G '/usr/pgsql-*/bin/pg_config'; } >/dev/null
+}

@@ -1,0 +1,94 @@
+require_service_manager() { require_commands 'systemctl'; }
+
+# Prints running or stopped for this host's Control Plane. A unit that is waiting to be restarted counts as stopped.
+get_service_state() {
+  local pid
+  pid=$(get_unit_property MainPID) || return
+  if [[ "${pid}" == 0 ]]; then echo stopped; else echo running; fi
+}
+
+get_stop_command() { echo "systemctl stop ${SERVICE}"; }
+
+get_start_command() {
+  local hold
+  hold=$(get_drop_in_path plan-recovery-hold.conf)
+  echo "rm -f ${hold} && systemctl daemon-reload && systemctl start ${SERVICE}"
+}
+
+require_service_as_planned() {
+  local load_state
+  load_state=$(get_unit_property LoadState)
+  case "${load_state}" in
+    loaded) ;;
+    masked) die 78 "${SERVICE} is masked" "systemctl unmask ${SERVICE}, then run this script again" ;;
+    *)
+      die 69 "systemd cannot load ${SERVICE}: ${load_state}" \
+        'install the pgedge-control-plane package, or correct systemd.unit in the inventory'
+      ;;
+  esac
+  require_config_as_planned
+  require_postgres_packages
+}
+
+require_service_stopped() {
+  local state
+  state=$(get_unit_property ActiveState)
+  if ! is_one_of "${state}" inactive failed; then
+    die 78 "${SERVICE} must be stopped, but is ${state}" "systemctl stop ${SERVICE}, then run this script again"
+  fi
+}
+
+# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
+stop_service() {
+  local hold
+  hold=$(get_drop_in_path plan-recovery-hold.conf)
+  write_drop_in plan-recovery-hold.conf <<END
+# A recovery script has stopped this unit. It does not start while this file exists.
+[Unit]
+AssertPathExists=!${hold}
+END
+  remove_drop_in plan-recovery-server-mode.conf
+  run systemctl daemon-reload
+
+  # Without quorum the Control Plane ignores SIGTERM, and etcd is crash-safe. Queuing the stop first keeps
+  # Restart=on-failure from bringing it back.
+  run systemctl stop --no-block "${SERVICE}"
+  run systemctl kill --signal=KILL "${SERVICE}" || true # it may have exited already
+  wait_for "${DEADLINE_STOP}" "${SERVICE} to stop" 'inactive|failed' get_unit_property ActiveState
+}
+
+# The unit is also enabled, because on a new machine it would not come back after a reboot.
+start_service() {
+  remove_drop_in plan-recovery-hold.conf
+  run systemctl enable "${SERVICE}"
+  run systemctl daemon-reload
+  if ! run systemctl start "${SERVICE}"; then
+    die 75 "${SERVICE} failed to start" "check journalctl -e -u ${SERVICE}, then run this script again"
+  fi
+}
+
+stop_returning_service() { stop_service; }
+
+# Starts a returning host as a server, and leaves the state of its API in LAST_STATE. Once it has joined, the Control
+# Plane records the mode itself.
+start_returning_service() {
+  write_drop_in plan-recovery-server-mode.conf <<END
+[Service]
+Environment=PGEDGE_ETCD_MODE=server
+END
+  start_service
+  if poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized' probe_api "${API_URL}"; then
+    remove_drop_in plan-recovery-server-mode.conf
+    run systemctl daemon-reload
+  fi
+}
+
+stop_service_for_rollback() { stop_service; }
+
+# systemd cannot stop a service on another host, so a silent survivor is never this recovery's doing.
+probe_remote_hold() { echo silent; }
+
+# The mark tells this host's backup timers that a recovery is in progress.
+set_recovery_mark() { run write_file plan-recovery/in-progress <<<"${RUN_DIR##*/}"; }
+
+clear_recovery_mark() { run rm -f -- plan-recovery/in-progress; }

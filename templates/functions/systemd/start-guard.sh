@@ -1,0 +1,85 @@
+# The start guard keeps a lost host from starting with its old data after a recovery. It is self-contained, so that
+# moving or deleting a bundle never keeps the Control Plane from starting.
+install_start_guard() {
+  local script drop_in
+  script=$(get_start_guard_script)
+  drop_in=$(get_start_guard_drop_in)
+  write_drop_in plan-start-guard.sh <<<"${script}"
+  write_drop_in plan-start-guard.conf <<<"${drop_in}"
+  run systemctl daemon-reload
+}
+
+remove_start_guard() {
+  remove_drop_in plan-start-guard.conf
+  run systemctl daemon-reload
+  remove_drop_in plan-start-guard.sh
+}
+
+# Succeeds if the installed guard is the one from this bundle.
+has_start_guard() {
+  local path
+  path=$(get_drop_in_path plan-start-guard)
+  get_start_guard_script | cmp -s -- - "${path}.sh" && get_start_guard_drop_in | cmp -s -- - "${path}.conf"
+}
+
+# systemd retries a failed ExecStartPre, but not a failed ExecCondition.
+get_start_guard_drop_in() {
+  local script
+  script=$(get_drop_in_path plan-start-guard.sh)
+  printf '[Service]\nExecStartPre=/bin/bash %s\n' "${script}"
+}
+
+get_start_guard_script() {
+  local host
+  local -a arguments=("${HOST}" "${DATA_DIR}")
+  for host in "${SERVERS[@]}"; do
+    if [[ "${host}" != "${HOST}" ]]; then arguments+=("${PEER_URL_OF["${host}"]}"); fi
+  done
+  echo '# Fails if the cluster was recovered without this host. Installed and removed by before/install-timer-on-*.sh.'
+  declare -f check_start get_local_cluster_id has_recovered_without
+  echo "check_start ${arguments[*]@Q}"
+}
+
+# Fails only on evidence of a recovery. Unlike elsewhere, silence passes: in a cold start, no peer is up yet.
+check_start() {
+  local host="$1" data_dir="$2"
+  local cluster_id peer_url recovered
+  if ! cd -- "${data_dir}" || ! cluster_id=$(get_local_cluster_id); then return 0; fi
+  recovered=$(
+    for peer_url in "${@:3}"; do
+      if has_recovered_without "${peer_url}" "${host}" "${cluster_id}"; then echo "${peer_url}"; fi &
+    done
+    wait
+  )
+  if [[ -z "${recovered}" ]]; then return 0; fi
+  echo "ERROR: refusing to start: the cluster at ${recovered//$'\n'/, } was recovered without ${host}"
+  echo "Fix: run recover.sh from the recovery host's bundle here. If that peer is the one with old data, stop it instead"
+  return 1
+}
+
+# Prints the ID of the etcd cluster that the data here belongs to, which no etcd tool reports offline. Each
+# write-ahead log starts with a protobuf record of the member ID and the cluster ID, as base-128 varints.
+get_local_cluster_id() {
+  local header byte id=0 bits=0
+  local varint='(( [89a-f].)* [0-7].)'
+  local -a logs=(etcd/member/wal/*.wal)
+  header=$(od -An -v -tx1 -w96 -N96 -- "${logs[0]}" 2>/dev/null) || return
+  if [[ ! "${header}" =~ ' 08 01 10'${varint}' 1a '..' 08'${varint}' 10'${varint} ]]; then return 1; fi
+  for byte in ${BASH_REMATCH[5]}; do
+    id=$((id | (16#${byte} & 127) << bits))
+    bits=$((bits + 7))
+  done
+  printf '%x\n' "${id}"
+}
+
+# Only a restore gives a peer with our CA another cluster ID. The member list tells which side is out of date: the old
+# cluster still lists the recovery host. Asking needs neither quorum nor a password, so it works on a removed host too.
+has_recovered_without() {
+  local peer_url="$1" host="$2" cluster_id="$3"
+  local response
+  response=$(timeout 10 curl -q -sf --globoff --noproxy '*' --connect-timeout 2.5 --max-time 8 --http1.1 --include \
+    --cacert certificates/ca.crt --cert certificates/etcd-user.crt --key certificates/etcd-user.key \
+    "${peer_url}/members") || return
+  [[ "${response,,}" =~ x-etcd-cluster-id:\ ([0-9a-f]+) ]] || return
+  [[ "${BASH_REMATCH[1]}" != "${cluster_id}" && "${response}" != *"\"name\":\"${host}\""* ]]
+}

@@ -1,0 +1,32 @@
+systemctl() { with_timeout 60 systemctl "$@"; }
+
+get_unit_property() {
+  local name="$1"
+  systemctl show --property="${name}" --value "${SERVICE}"
+}
+
+get_drop_in_path() {
+  local name="$1"
+  echo "/etc/systemd/system/${SERVICE}.d/${name}"
+}
+
+# Writes standard input to a file in the unit's drop-in directory. It is under /etc, so it survives a reboot.
+write_drop_in() {
+  local name="$1"
+  local path
+  path=$(get_drop_in_path "${name}")
+  run install -d -m 755 -- "${path%/*}"
+  run write_file "${path}"
+  run chmod 644 -- "${path}"
+  run sync -- /etc/systemd/system
+}
+
+remove_drop_in() {
+  local name="$1"
+  local path
+  path=$(get_drop_in_path "${name}")
+  if [[ -e "${path}" ]]; then
+    run rm -- "${path}"
+    run sync -- "${path%/*}"
+  fi
+}
