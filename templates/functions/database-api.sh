@@ -1,0 +1,180 @@
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
+# Prints the id of every database. Control Plane 0.6 omits an empty list.
+list_databases() {
+  api_get /v1/databases | jq -nr 'input.databases // [] | .[].id'
+}
+
+get_database() {
+  local database="$1"
+  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
+}
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_stored_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints the database's instances that belong on this host but have no data directory here.
+list_lost_instances() {
+  local database="$1"
+  local instance directory
+  get_database_resources "${database}" \
+    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
+      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
+    | while read -r instance directory; do
+      [[ -d "${directory}" ]] || echo "${instance}"
+    done
+}
+
+# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
+# only the task history tells them apart. An update starts every instance again.
+list_stopped_instances() {
+  local database="$1"
+  api_get "/v1/databases/${database}/tasks" | jq -nr '
+    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update") then []
+      else . end)
+    | unique[]'
+}
+
+# Prints what earlier scripts recorded about a database, or an empty record:
+#   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
+#   voters   the etcd members at the last update, which are the only ones in patroni.yaml
+# The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
+get_removal_record() {
+  local database="$1" database_file="$2"
+  etcdctl get --print-value-only "plan-recovery/removed/${database}" \
+    | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
+      | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
+}
+
+# Stores the record that is on standard input.
+put_removal_record() {
+  local database="$1"
+  run etcdctl put "plan-recovery/removed/${database}"
+}
+
+# Prints the directory in memory where load_databases keeps a database's files.
+get_database_directory() {
+  local database="$1"
+  echo "${SCRATCH}/databases/${database}"
+}
+
+# Sets DATABASES to all ids, and writes these files to each database's directory:
+#   database.json   the API's response
+#   request.json    an update request that changes nothing
+#   record.json     the removal record
+load_databases() {
+  local ids database directory
+  ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  mapfile -t DATABASES < <(printf '%s' "${ids}")
+  api_get /v1/hosts >"${SCRATCH}/hosts.json" \
+    || die 75 "could not list the hosts at ${RECOVERY_API}" 'run this script again'
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    mkdir -p -- "${directory}"
+    get_database "${database}" >"${directory}/database.json" \
+      || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
+    get_stored_value "/database_specs/${database}" \
+      | build_update_request "${directory}/database.json" >"${directory}/request.json"
+    get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json"
+  done
+}
+
+# Turns the API's response into an update request. GET omits secrets and rounds 8589934592 bytes to 8.6GB,
+# which POST would reject or treat as a change, so both are taken from the stored spec on standard input.
+build_update_request() {
+  local database_file="$1"
+  jq -nc --slurpfile database "${database_file}" --arg user "${OPTIONS[--connect-as]:-}" '
+    def complete($stored):
+      if type == "object" and ($stored | type) == "object" then
+        ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .
+        | with_entries(.key as $key | .value |= complete($stored[$key]))
+      elif type == "array" and ($stored | type) == "array" then
+        [range(length) as $i | .[$i] | complete($stored[$i])]
+      elif type == "string" and ($stored | type) == "number" and endswith("B") then $stored | tostring
+      else . end;
+
+    input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
+    # These fields only apply when a node or a service is created.
+    | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
+    # Control Plane 0.7 created services without this field. Later versions require it.
+    | (.spec.services[]? | select(.connect_as == "").connect_as) = $user'
+}
+
+# An update would wait forever for a host that is down, and would be rejected if a service has no user.
+require_valid_update() {
+  local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
+  local directory down users
+  directory=$(get_database_directory "${database}")
+  down=$(jq -nr --arg removed "${removed_hosts}" '
+    input as $request | input as $database | input as {$hosts}
+    | [($request.spec | .nodes, .services | .[]?.host_ids[]), ($database | .instances, .service_instances | .[]?.host_id)]
+    | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
+    | unique | join(",")' "${request_file}" "${directory}/database.json" "${SCRATCH}/hosts.json")
+  if [[ -n "${down}" ]]; then
+    die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
+      "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
+  fi
+  if jq -e 'any(.spec.services[]?; .connect_as == "")' "${request_file}" >/dev/null; then
+    users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}")
+    die 78 "database ${database} has a service without a database user" "add --connect-as USER: ${users}"
+  fi
+}
+
+update_database() {
+  local database="$1" query="$2" request_file="$3"
+  local entry key
+  # No API call cancels an operation that waits for a lost host, but a failed database accepts a new one.
+  if is_listed "${database}" "${OPTIONS[--release]:-}"; then
+    entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
+    key="$(get_key_root)/databases/${database}"
+    run etcdctl put "${key}" <<<"${entry}"
+  fi
+  run_api_task POST "/v1/databases/${database}?${query}" "${request_file}"
+}
+
+# Sends a request and waits for the task that it starts. Most errors only show up in the task.
+run_api_task() {
+  local method="$1" path="$2" request_file="${3:-/dev/null}"
+  local response_file="${SCRATCH}/task-response" status task task_path failure
+  debug "run: ${method} ${RECOVERY_API}${path}"
+  : >"${response_file}"
+  # The Control Plane validates a spec on every host before it responds, which can take five minutes.
+  status=$(api_request 330 -X "${method}" \
+    -o "${response_file}" -w '%{http_code}' -H 'Content-Type: application/json' \
+    --data-binary "@${request_file}" "${RECOVERY_API}${path}") || status='none'
+  case "${method} ${status}" in
+    *' 200') ;;
+    'DELETE 404') return 0 ;;
+    *' none') die 75 "no response to ${method} ${path}" 'run this script again' ;;
+    *' 409')
+      die 75 "${method} ${path} conflicts with an operation in progress: $(<"${response_file}")" \
+        'run this script again when it has finished. If it is waiting for a lost host, add --release DATABASE'
+      ;;
+    *) die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" 'fix the cause, then run this script again' ;;
+  esac
+
+  task=$(jq -r '.task.task_id // empty' "${response_file}")
+  [[ -n "${task}" ]] || return 0 # Control Plane 0.6 removes a host without a task.
+  task_path="${path%%\?*}/tasks/${task}"
+  wait_for "${DEADLINE_TASK}" "task ${task}" finished probe_task "${task_path}" "${response_file}"
+  failure=$(jq -r 'select(.status != "completed") | "\(.status): \(.error // "no reason given")"' "${response_file}")
+  if [[ -n "${failure}" ]]; then
+    die 1 "${method} ${path} ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
+  fi
+}
+
+# Prints finished, the status of an unfinished task, or unknown, and saves the task to a file.
+probe_task() {
+  local path="$1" task_file="$2"
+  api_get "${path}" >"${task_file}" \
+    && jq -nr 'input.status | if IN("completed", "failed", "canceled") then "finished" else . end' "${task_file}" \
+    || echo unknown
+}

@@ -1,0 +1,166 @@
+# Removes a permanently lost host from its databases and from the cluster.
+
+# The API also removes a host that is running, so this is checked here.
+require_host_down() {
+  local host="$1" address="$2" ports=("${@:3}")
+  local state
+  state=$(probe_api "${API_URL_OF["${host}"]}")
+  if [[ "${state}" == 'serving' ]]; then
+    die 78 "${host} is running and serves a cluster" \
+      'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
+  fi
+  if ! poll_until "${DEADLINE_SWARM}" "the ports of ${host} to close" closed probe_ports "${address}" "${ports[@]}"; then
+    die 75 "${host} is still listening on ${LAST_STATE}" \
+      'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
+  fi
+  # A host stays healthy in the API for 30 s after it stops.
+  wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" 'down|absent' probe_host_entry "${host}"
+}
+
+exit_if_removed() {
+  local host="$1"
+  local state members
+  state=$(probe_host_entry "${host}")
+  members=$(get_members_of "${host}")
+  if [[ "${state}" == 'absent' && -z "${members}" ]]; then exit_already_done; fi
+}
+
+# Prints closed, or the endpoints that accept connections.
+probe_ports() {
+  local address="$1" ports=("${@:2}")
+  local listening
+  listening=$(get_listening 3 "${ports[@]/#/${address}:}")
+  echo "${listening:-closed}"
+}
+
+# Prints up, down, absent or unknown.
+probe_host_entry() {
+  local host="$1"
+  api_get /v1/hosts | jq -nr --arg host "${host}" '
+    input.hosts | map(select(.id == $host).status.state)
+    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' 2>/dev/null \
+    || echo unknown
+}
+
+# Sets REMOVALS to the databases that have anything on the given hosts, and checks all of their updates
+# before the first one is sent. A named host that is up stays in its databases.
+plan_removals() {
+  local named_hosts="$1"
+  local database directory hosts lost
+  REMOVALS=()
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    hosts=$(jq -nr --arg named "${named_hosts}" '
+      ($named / "," - [input.hosts[] | select(.status.state | IN("unreachable", "unknown") | not).id]) as $gone
+      | [input | (.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
+      | map(select(IN($gone[]))) | unique | join(",")' "${SCRATCH}/hosts.json" "${directory}/database.json")
+    [[ -n "${hosts}" ]] || continue
+    # If this host is a new machine, its own missing instances would make the update fail.
+    lost=$(list_lost_instances "${database}")
+    plan_removal "${database}" "${hosts}${lost:+,${HOST}}" 'add --also'
+    REMOVALS+=("${database}")
+  done
+  require_equal_survivors "${REMOVALS[@]}"
+}
+
+# Writes removal.json, the request that takes the hosts out of a database. They must all leave in one
+# update, because an update for one would wait forever for the others.
+plan_removal() {
+  local database="$1" hosts="$2" fix_for_lost_host="$3"
+  local directory state
+  directory=$(get_database_directory "${database}")
+  if ! jq -e 'any(.hosts[]; has("etcd_mode"))' "${SCRATCH}/hosts.json" >/dev/null; then
+    die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" 'upgrade the Control Plane first'
+  fi
+  echo "${hosts}" >"${directory}/removed-hosts"
+  build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/removal.json"
+  if jq -e '.spec.nodes == []' "${directory}/removal.json" >/dev/null; then
+    die 78 "database ${database} is only on hosts that are gone (${hosts})" \
+      'bring one of them back, or restore a database backup on another host'
+  fi
+  require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
+
+  # Promoting a replica takes about a minute, and an update fails until then. A failed database may never
+  # get a primary, so its update is attempted regardless.
+  state=$(jq -r .state "${directory}/database.json")
+  if [[ "${state}" =~ ^(available|degraded)$ ]] && ! is_listed "${database}" "${OPTIONS[--release]:-}"; then
+    wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
+      probe_primaries "${database}" "${directory}/removal.json"
+  fi
+}
+
+# Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
+build_removal_request() {
+  local hosts="$1"
+  jq -c --arg hosts "${hosts}" '
+    (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts / "," | select(.host_ids != []))
+    | [.spec.nodes[].name] as $nodes
+    | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))'
+}
+
+# Prints the removal record with an entry for each host that is leaving. After a failed update the spec no
+# longer lists them, so a retry keeps the first entries.
+build_removal_record() {
+  local directory="$1"
+  local voters
+  voters=$(get_voters)
+  jq -nc --arg hosts "$(<"${directory}/removed-hosts")" --arg voters "${voters}" '
+    input as {$spec} | input as {$source_node} | input | .voters = $voters / "\n"
+    | reduce ($spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))) as $host (.;
+      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node})' \
+    "${directory}/request.json" "${directory}/comparison.json" "${directory}/record.json"
+}
+
+# Saves every database's spec, without secrets, as it was before the first removal.
+save_database_specs() {
+  local database directory
+  [[ ! -e "${RUN_DIR}/specs" ]] || return 0
+  run mkdir -p -- "${RUN_DIR}/specs.new"
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    run cp -- "${directory}/database.json" "${RUN_DIR}/specs.new/${database}"
+  done
+  run mv -T -- "${RUN_DIR}/specs.new" "${RUN_DIR}/specs"
+}
+
+describe_removal() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -nr --arg database "${database}" --arg hosts "$(<"${directory}/removed-hosts")" '
+    [input.spec.nodes[].name] - [input.spec.nodes[].name]
+    | "Remove \($hosts) from database \($database)"
+      + if . == [] then "" else ", dropping \(join(", ")) and any rows not yet replicated from there" end' \
+    "${directory}/request.json" "${directory}/removal.json"
+}
+
+remove_database_hosts() {
+  local database="$1"
+  local directory hosts findings record
+  directory=$(get_database_directory "${database}")
+  hosts=$(<"${directory}/removed-hosts")
+  findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+  [[ -z "${findings}" ]] || add_repair_note "${database}" "${findings}"
+  record=$(build_removal_record "${directory}")
+  put_removal_record "${database}" <<<"${record}"
+  update_database "${database}" "remove_host=${hosts//,/'&remove_host='}" "${directory}/removal.json"
+}
+
+# Verification repeats the note until the operator deletes its file.
+add_repair_note() {
+  local database="$1" note="$2"
+  run mkdir -p -- plan-recovery/repairs
+  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
+}
+
+# Also removes the etcd member that a failed join left behind.
+remove_host_entry() {
+  local host="$1"
+  local member_ids member_id
+  run_api_task DELETE "/v1/hosts/${host}"
+  wait_for "${DEADLINE_TASK}" "${host} to leave the host list" absent probe_host_entry "${host}"
+  member_ids=$(get_members_of "${host}" | awk '{ print $1 }')
+  for member_id in ${member_ids}; do
+    run etcdctl member remove "${member_id}"
+  done
+}

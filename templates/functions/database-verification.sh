@@ -1,0 +1,197 @@
+# Verifies that every database has its primaries, replicas and subscriptions, and prints the final table.
+
+# Records the databases and instances that had already failed, so that they do not fail verification.
+record_database_state() {
+  local file="${RUN_DIR}/failed-before"
+  [[ ! -e "${file}" ]] || return 0
+  api_get /v1/databases \
+    | jq -nr 'input.databases // [] | .[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
+    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  run mv -T -- "${file}.new" "${file}"
+}
+
+# Reads a database from standard input and prints its row of the table. Problems fail verification and notes
+# do not. Each argument lists ids, one per line.
+assess_database() {
+  local failed_before="$1" stopped="$2" lost="$3"
+  jq -c --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" --arg host "${HOST}" '
+    def listed($ids): IN(.id; $ids / "\n" | .[]);
+    def running: IN(.state; "available", "backing_up") and (.postgres.version or (.error // "") == "");
+    def excused: (running | not) and (listed($stopped) or listed($failed));
+    def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
+
+    [.instances[]?] as $instances
+    | [.spec.nodes[].name] as $nodes
+    | ($instances | map(select(running and .postgres.role == "primary"))) as $primaries
+    | ($instances | any(.spock.version)) as $spock
+    | [$primaries[] | select($spock) | . as $subscriber
+      | ($primaries[].node_name | select(. != $subscriber.node_name)) as $provider
+      | {$provider, subscriber: .node_name,
+        status: (first(.spock.subscriptions[]? | select(.provider_node == $provider).status) // "missing")}
+    ] as $subscriptions
+    | (.state == "failed" and listed($failed)) as $had_failed
+
+    | def state_problems:
+        # Since Control Plane 0.11, a stopped instance makes its database degraded.
+        select(.state == "available" or $had_failed or (.state == "degraded" and any($instances[]; running | not)) | not)
+        | "the database is \(.state): see GET /v1/databases/\(.id)/tasks";
+      def instance_problems:
+        $instances[] | select(running or excused | not)
+        | if listed($lost) and $primaries != [] then
+            "\(.id) has no data on \($host): mount its disk, or rebuild it with if-needed/re-add-\($host)-on-\($host).sh"
+          elif listed($lost) then "\(.id) has no data on \($host): mount its disk, or restore a database backup"
+          else "\(.id) is \(.state)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)" end;
+      def node_problems:
+        $nodes[] as $node | ($instances | map(select(.node_name == $node))) as $members
+        | ($primaries | map(select(.node_name == $node)) | length) as $count
+        | select($count != 1 and (any($members[]; running) or ($members == [] and ($had_failed | not))))
+        | "\($node) has \($count) primaries: check patronictl list on its hosts";
+      def subscription_problems:
+        $subscriptions[] | select(.status == "replicating" or (.status == "missing" and $had_failed) | not)
+        | "replication from \(.provider) to \(.subscriber) is \(.status): check the Postgres log of \(.subscriber), "
+          + "and see Databases in the runbook";
+      def service_problems:
+        .service_instances[]? | select(.state == "running" or $had_failed | not)
+        | "service \(.service_id) is \(.state): check its log on \(.host_id)";
+
+    {
+      id,
+      primaries: ($primaries | ratio($nodes | length)),
+      replicas: (([.spec.nodes[].host_ids[1:][]] | length) as $total
+        | $instances | map(select(running)) - $primaries | ratio($total)),
+      replication: ($subscriptions | map(select(.status == "replicating"))
+        | ratio(if $spock then $nodes | length | . * (. - 1) else 0 end)),
+      subscriptions: [$subscriptions[].status],
+      down: ($instances != [] and all($instances[]; running or excused | not)),
+      problems: [state_problems, instance_problems, node_problems, subscription_problems, service_problems],
+      notes: [
+        (select($had_failed) | "the database had failed before the recovery"),
+        ($instances[] | select(excused)
+          | if listed($stopped) then "\(.id) was stopped on purpose: start it when you need it"
+            else "\(.id) had failed before the recovery" end)]
+    }'
+}
+
+# Prints the current row of every database. Fails if anything could not be read.
+get_database_rows() {
+  local databases database response stopped lost failed_before=''
+  [[ ! -e "${RUN_DIR}/failed-before" ]] || failed_before=$(<"${RUN_DIR}/failed-before")
+  databases=$(list_databases) || return
+  for database in ${databases}; do
+    response=$(get_database "${database}") || return
+    echo "${response}" >"${SCRATCH}/sampled-${database}.json"
+    stopped='' lost=''
+    if jq -e 'any(.instances[]?; .state != "available")' <<<"${response}" >/dev/null; then
+      stopped=$(list_stopped_instances "${database}") || return
+      lost=$(list_lost_instances "${database}") || return
+    fi
+    assess_database "${failed_before}" "${stopped}" "${lost}" <<<"${response}" || return
+  done
+}
+
+# Reads all samples so far, each an array of rows, and prints the rows to report. A broken subscription shows
+# as replicating whenever its worker restarts, so a database with subscriptions needs 6 good samples in a row,
+# or 12 once one was seen down. Until then it is unconfirmed, and keeps the row of its last bad sample.
+summarize_samples() {
+  jq -sc '[last[].id as $id | map(.[] | select(.id == $id))
+    | (if last.subscriptions == [] then 1 elif any(.[].subscriptions[]; . == "down") then 12 else 6 end) as $needed
+    | .[-$needed:] | map(select(.problems != [])) as $bad
+    | ($bad[-1] // last) + {unconfirmed: (last.problems == [] and ($bad != [] or length < $needed))}]'
+}
+
+# Samples the databases until all are confirmed healthy or the deadline passes, and prints their rows.
+sample_databases() {
+  local samples_file="${SCRATCH}/database-samples" started now rows summary waiting reported=''
+  local -r interval=5 # The Control Plane refreshes an instance's status this often.
+  local -r grace=90   # Lets a database that recovered just before the deadline collect its samples.
+  : >"${samples_file}"
+  started=$(get_uptime)
+  while true; do
+    now=$(get_uptime)
+    if rows=$(get_database_rows 2>/dev/null); then
+      jq -sc . <<<"${rows}" >>"${samples_file}"
+      summary=$(summarize_samples <"${samples_file}")
+      waiting=$(jq -r --argjson left "$((started + DEADLINE_FRESH - now))" \
+        'map(select(.unconfirmed or (.problems != [] and $left > 0)).id) | join(", ")' <<<"${summary}")
+      if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH + grace)); then break; fi
+      [[ "${waiting}" == "${reported}" ]] || info "Watching the instances and subscriptions of ${waiting}"
+      reported="${waiting}"
+    elif ((now - started >= DEADLINE_FRESH)); then
+      die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
+    fi
+    sleep "${interval}"
+  done
+  jq -c '.[] | if .unconfirmed and .problems == [] then .problems = ["too few samples to confirm replication"] else . end' \
+    <<<"${summary}"
+}
+
+# Prints what host removals have left to do for a database, one item per line.
+list_database_follow_ups() {
+  local database="$1" voters="$2"
+  local database_file="${SCRATCH}/sampled-${database}.json" repair_file="${DATA_DIR}/plan-recovery/repairs/${database}"
+  get_removal_record "${database}" "${database_file}" \
+    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg host "${HOST}" '
+      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
+      | ($removed[] | "\(.) was removed: once it has joined again, run if-needed/re-add-\(.)-on-\($host).sh"),
+        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
+          | "Patroni does not know etcd member \(.): run if-needed/re-add-\(.)-on-\($host).sh")'
+  if [[ -e "${repair_file}" ]]; then
+    sort -u -- "${repair_file}"
+    echo "repair the nodes with pgEdge ACE (table-diff, then table-repair), then delete ${repair_file}"
+  fi
+}
+
+# Prints the rows of the final table.
+build_database_report() {
+  local rows row database voters follow_ups unknown advice
+  rows=$(sample_databases)
+  if [[ -n "${rows}" ]]; then
+    voters=$(get_voters)
+    while read -r row; do
+      database=$(jq -r .id <<<"${row}")
+      follow_ups=$(list_database_follow_ups "${database}" "${voters}")
+      jq -c --arg follow_ups "${follow_ups}" '.notes += $follow_ups / "\n"' <<<"${row}"
+    done <<<"${rows}"
+  fi
+  has_marker from-backup || return 0
+  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
+  for database in ${unknown}; do
+    advice=$(describe_created_database "${database}")
+    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
+  done
+}
+
+# Formats the rows on standard input, with one line for each thing that is left to do.
+format_database_table() {
+  jq -sr '
+    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
+      (.[] | (.problems + .notes) as $items
+        | [.id, if .problems == [] then "ok" else "BROKEN" end,
+          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
+          ($items[1:][] | ["", "", "", "", "", .]))]
+    | (transpose | map(map(length) | max + 2)) as $widths
+    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
+}
+
+verify_databases() {
+  local rows table line down database broken
+  rows=$(build_database_report)
+  if [[ -z "${rows}" ]]; then
+    info 'The cluster has no databases'
+    return 0
+  fi
+  if has_marker from-backup; then
+    down=$(jq -r 'select(.down).id' <<<"${rows}")
+    for database in ${down}; do print_deletion_commands "${database}"; done
+    rows=$(jq -c 'if .down then
+      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
+      else . end' <<<"${rows}")
+  fi
+  table=$(format_database_table <<<"${rows}")
+  while IFS= read -r line; do info "${line}"; done <<<"${table}"
+  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${rows}")
+  if [[ -n "${broken}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
+      'follow the table above, then run this script again'
+  fi
+}

@@ -1,0 +1,72 @@
+# Finds and queries the Postgres instances of a Swarm cluster.
+
+# Prints the services of all databases as a JSON array, or nothing if there are none.
+get_database_services() {
+  local service_ids
+  local -a services
+  service_ids=$(docker service ls --quiet --filter label=pgedge.database.id) || return
+  [[ -n "${service_ids}" ]] || return 0
+  mapfile -t services <<<"${service_ids}"
+  docker service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+}
+
+# Prints the databases that have a service in the Swarm or an instance on this host's disk.
+list_deployed_databases() {
+  list_patroni_databases instances/*/configs/patroni.yaml
+  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
+}
+
+describe_stopping_instances() {
+  local database="$1"
+  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# network, so psql runs there with an instance's certificate, as Spock does.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local resources connection containers
+  local -a psql_command
+  resources=$(get_database_resources "${database}") || return
+  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
+    | "host=\(.PeerHost) port=\(.PeerPort) sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
+    <<<"${resources}") || return
+  psql_command=(env "PGDATABASE=${database_name}" psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  containers=$(docker ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  if [[ -n "${containers}" ]]; then
+    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  else
+    run_beside_instance "${instance}" "${psql_command[@]}"
+  fi
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data. Ordinary containers cannot attach to a database's network.
+run_beside_instance() {
+  local instance="$1" program="$2" arguments=("${@:3}")
+  local service='plan-recovery-query' instance_service option_lines status=0
+  local -a options
+  instance_service=$(docker service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  docker service create --detach --name "${service}" --no-resolve-image --no-healthcheck --restart-condition none \
+    --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" || status=$?
+  docker service rm "${service}" >/dev/null
+  return "${status}"
+}
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
+}

@@ -1,0 +1,84 @@
+# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
+# but cannot deploy them again by itself: every update needs a running primary.
+
+# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
+# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
+restore_database_services() {
+  local databases database node_ids nodes
+  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  [[ -n "${databases}" ]] || return 0
+  node_ids=$(docker node ls --quiet)
+  # A host that has not returned yet still reports its node id in the old Swarm.
+  nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
+    input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries')
+  for database in ${databases}; do
+    restore_database "${database}" "${nodes}"
+  done
+  repin_database_services "${nodes}"
+}
+
+# A host that left the Swarm and joined it again has a new node id, while its services still name the old one.
+repin_database_services() {
+  local nodes="$1"
+  local changes service old_constraint new_constraint
+  changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
+    .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
+    | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
+  [[ -n "${changes}" ]] || return 0
+  while read -r service old_constraint new_constraint; do
+    run docker service update --detach --no-resolve-image \
+      --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
+  done <<<"${changes}"
+}
+
+restore_database() {
+  local database="$1" nodes="$2"
+  local resources stopped networks services requests kind name body
+  resources=$(get_database_resources "${database}")
+  [[ "${resources}" != '{}' ]] || return 0
+  stopped=$(list_stopped_instances "${database}")
+  networks=$(docker network ls --format '{{.Name}}')
+  services=$(get_service_names)
+  requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
+  [[ -n "${requests}" ]] || return 0
+  while read -r kind name body; do
+    create_swarm_object "${kind}" "${name}" <<<"${body}"
+  done <<<"${requests}"
+}
+
+# Reads a database's resources, and prints KIND NAME BODY for each missing network and service. A network keeps
+# its subnet, which pg_hba.conf depends on. A service gets its host's new node id and the network's name.
+build_swarm_requests() {
+  local nodes="$1" networks="$2" services="$3" stopped="$4"
+  jq -r --argjson nodes "${nodes}" --arg networks "${networks}" --arg services "${services}" --arg stopped "${stopped}" '
+    def listed($lines): IN($lines / "\n" | .[]);
+
+    [.["swarm.network"][]? | select(.network_id != "")] as $stored
+    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
+    | ($stored[] | select(.name | listed($networks) | not)
+        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
+          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
+        | "network \(.Name) \(tojson)"),
+      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
+        | select(.Name and (.Name | listed($services) | not))
+        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
+        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
+        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
+        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
+        | "service \(.Name) \(tojson)")'
+}
+
+# Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
+create_swarm_object() {
+  local kind="$1" name="$2"
+  local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
+  debug "run: POST /${kind}s/create for ${name}"
+  status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
+    -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
+    || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
+  case "${status}" in
+    201) info "Recreated ${kind} ${name}" ;;
+    409) ;; # Another returning host has just created it.
+    *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
+  esac
+}

@@ -1,0 +1,35 @@
+# Finds and queries the Postgres instances of a systemd cluster.
+
+# Prints the databases that have a Patroni unit on this host.
+list_deployed_databases() {
+  local unit_file config_file
+  for unit_file in /etc/systemd/system/patroni-*.service; do
+    [[ -f "${unit_file}" ]] || continue
+    config_file=$(sed -nE 's/^ExecStart=[^ ]+ //p' -- "${unit_file}")
+    list_patroni_databases "${config_file}"
+  done
+}
+
+describe_stopping_instances() {
+  local database="$1"
+  echo "run \"systemctl stop 'patroni-${database}-n[0-9]*'\" on each of its hosts"
+}
+
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# hosts. The certificate comes from etcd, because this host may be a new machine.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local resources connection name directory search_path="${PATH}"
+  resources=$(get_database_resources "${database}") || return
+  connection=$(jq -er --arg id "${instance}" \
+    '.["database.instance"][$id].connection_info // empty | "host=\(.PeerHost) port=\(.PeerPort)"' \
+    <<<"${resources}") || return
+  for name in ca_cert superuser_cert superuser_key; do
+    jq -er --arg id "${instance}" --arg name "${name}" '.["common.postgres_certs"][$id][$name]' <<<"${resources}" \
+      | base64 -d >"${SCRATCH}/${name}" || return
+  done
+  for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path+=":${directory}"; done
+  PATH="${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${SCRATCH}/ca_cert" \
+    PGSSLCERT="${SCRATCH}/superuser_cert" PGSSLKEY="${SCRATCH}/superuser_key" \
+    with_timeout 30 psql -XAtw -d "${connection} user=pgedge sslmode=verify-ca connect_timeout=10" -c "${sql}"
+}
