@@ -1,0 +1,88 @@
+# Records what phase 1 has verified, for phases 2 to 4. The file keeps the name that released bundles look for.
+write_checkpoint() {
+  local original digest uptime survivors
+  original=$(get_original_data_dir)
+  digest=$(get_data_digest "${original}")
+  uptime=$(get_uptime)
+  survivors=$(get_other_servers_in running)
+  run write_file plan-recovery/seal <<END
+plan ${PLAN}
+run ${RUN_DIR##*/}
+boot $(</proc/sys/kernel/random/boot_id)
+up ${uptime}
+data ${digest}
+survivors ${survivors}
+END
+}
+
+# Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
+load_checkpoint() {
+  local key value
+  declare -gA CHECKPOINT=()
+  if [[ ! -s plan-recovery/seal ]]; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
+  while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
+  if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
+    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+  fi
+  RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
+  if is_abandoned || ! has_marker id; then
+    die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  require_matching_incident
+}
+
+# The checkpoint is valid for one hour, on the same boot, while the original data is unchanged.
+require_valid_checkpoint() {
+  local uptime original digest
+  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  uptime=$(get_uptime)
+  if [[ "${CHECKPOINT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 'this machine has rebooted since phase 1' "${fix}"
+  elif ((uptime - CHECKPOINT[up] >= 3600)); then
+    die 78 'the phase 1 checkpoint is more than an hour old' "${fix}"
+  fi
+
+  require_service_stopped
+  original=$(get_original_data_dir)
+  lock_etcd_database "${original}/member/snap/db"
+  digest=$(get_data_digest "${original}")
+  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then die 78 "the data in ${original} has changed since phase 1" "${fix}"; fi
+  require_renamable_data
+}
+
+# Holds etcd's own file lock until the script exits, so that no etcd can start on this database.
+lock_etcd_database() {
+  local file="$1"
+  local descriptor
+  if [[ ! -e "${file}" ]]; then return; fi
+  exec {descriptor}<"${file}"
+  if ! flock --timeout "${DEADLINE_STOP}" "${descriptor}"; then
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
+  fi
+}
+
+require_previous_phase() {
+  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"; fi
+  if ! is_data_set_aside; then
+    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
+  elif [[ ! -d etcd/member/wal ]]; then
+    die 78 'the restored etcd/ is missing or incomplete' "roll back with ${UNDO_SCRIPT}, then run ${PREPARE_SCRIPT} again"
+  fi
+}
+
+# If a survivor of phase 1 has gone silent and this recovery did not stop it, someone else may be recovering it.
+require_no_rival_recovery() {
+  local host
+  for host in ${CHECKPOINT[survivors]}; do
+    if ! poll_until "${DEADLINE_SWARM}" "${host}, which was running in phase 1" 'running|held' probe_survivor "${host}"; then
+      die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
+    fi
+  done
+}
+
+probe_survivor() {
+  local host="$1"
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
+}

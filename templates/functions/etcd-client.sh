@@ -1,0 +1,88 @@
+etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Prints the lines of get_members that belong to a server.
+get_members_of() {
+  local host="$1"
+  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+    '$4 == name "" || index("," $2 ",", "," url ",")'
+}
+
+# Prints voter, learner, absent or unknown.
+probe_membership() {
+  local host="$1"
+  local entry role
+  if entry=$(get_members_of "${host}" 2>/dev/null); then
+    read -r _ _ role _ <<<"${entry}"
+    echo "${role:-absent}"
+  else
+    echo unknown
+  fi
+}
+
+# Removes what a failed join has left in the member list, because it blocks every later join.
+remove_stale_learner() {
+  local host="$1"
+  local ids id
+  ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
+  for id in ${ids}; do run etcdctl member remove "${id}"; done
+}
+
+require_only_voter() {
+  local voters
+  voters=$(get_voters)
+  if [[ "${voters}" != "${HOST}" ]]; then
+    die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
+      "roll back with ${UNDO_SCRIPT}, then start again with ${PREPARE_SCRIPT}"
+  fi
+}
+
+# Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
+probe_etcd_health() {
+  local host
+  for host in "$@"; do
+    if ! ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
+      echo "etcd on ${host} is not healthy"
+      return
+    fi
+  done
+  echo healthy
+}
+
+report_fault_tolerance() {
+  local count
+  count=$(get_voters | wc -l)
+  info "${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  if ((count == 2)); then warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'; fi
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root=$(get_key_root) || return
+  etcdctl get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}

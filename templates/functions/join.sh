@@ -1,0 +1,54 @@
+# Sets RUN_DIR on a host that cannot log in to ask which recovery this is: an unfinished attempt, or a new one.
+select_run_to_join() {
+  select_latest_run
+  require_no_partial_rollback
+  if is_abandoned || compgen -G "${RUN_DIR}/*.done" >/dev/null; then select_next_run; fi
+}
+
+# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
+has_joined() {
+  local host="$1" api_url="$2"
+  local state api_state
+  state=$(get_host_field "${host}" .status.state)
+  if [[ "${state}" != 'healthy' ]]; then return 1; fi
+  api_state=$(probe_api "${api_url}")
+  [[ "${api_state}" == 'serving' ]]
+}
+
+require_unregistered() {
+  local host="$1"
+  if is_registered "${host}"; then
+    die 78 "the cluster still has a host entry for ${host}" \
+      "if ${host} has its data, run bash recover.sh there. If it is a new machine, ${REJOIN_ADVICE}"
+  fi
+}
+
+clear_host() {
+  begin_own_run
+  record_machine_id
+  set_marker cleared
+  set_aside "$@"
+}
+
+# The join token is passed on unchanged, because its format differs between releases.
+join_cluster() {
+  local api_url="$1"
+  local http_status
+  wait_for "${DEADLINE_API}" "the API at ${api_url}" uninitialized probe_api "${api_url}"
+  if ! api_get /v1/cluster/join-token >"${SCRATCH}/join-token"; then
+    die 75 "${RECOVERY_API} returned no join token" 'run this script again in a minute'
+  fi
+  run api_request "${DEADLINE_JOIN}" -S -w '\n%{http_code}' -H 'Content-Type: application/json' \
+    --data-binary "@${SCRATCH}/join-token" "${api_url}/v1/cluster/join" || true
+  http_status=$(tail -n 1 -- "${SCRATCH}/output")
+  if [[ "${http_status}" != 204 ]]; then
+    die 78 "the join failed: $(<"${SCRATCH}/output")" \
+      "run this script again. If a member or peer URL already exists, ${REJOIN_ADVICE}"
+  fi
+}
+
+verify_rejoined_server() {
+  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" voter probe_membership "${HOST}"
+  wait_for_healthy_hosts "${HOST}"
+  report_fault_tolerance
+}

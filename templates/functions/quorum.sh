@@ -1,0 +1,148 @@
+# Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
+require_quorum_lost() {
+  local service_state
+  require_no_leader "${SERVERS[@]}"
+
+  # With wrong ports in the inventory, a healthy cluster would be silent too.
+  if [[ "${STATE_OF["${HOST}"]}" == 'unreachable' ]]; then
+    service_state=$(get_service_state)
+    if [[ "${service_state}" != 'stopped' ]]; then
+      die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
+        'if it has just started, run this script again in a minute; otherwise correct the ports in the inventory'
+    fi
+    # Starting it may be all that the cluster needs.
+    if [[ "${SOURCE}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
+  fi
+
+  require_no_majority \
+    'quorum is not lost: start them and let them reach each other. If the data here is damaged, add --from BACKUP'
+  info "Quorum lost: ${TALLY}"
+}
+
+# Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
+require_no_other_cluster() {
+  local revision
+  require_no_leader "${OTHER_SERVERS[@]}"
+  require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
+  if ! has_marker started; then
+    revision=$(<"${RUN_DIR}/revision")
+    require_highest_revision "${revision}"
+  fi
+}
+
+# Surveys the servers, and exits if one has a leader or might have one.
+require_no_leader() {
+  local host
+  survey_servers "$@"
+  if is_one_of unknown "${STATE_OF[@]}"; then
+    sleep 2 # a server may be starting or stopping right now
+    survey_servers "$@"
+  fi
+  for host in "$@"; do
+    if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
+    if has_marker id; then
+      die 78 "${host} has a leader: continuing would cause split brain" \
+        "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
+    fi
+    die 78 "${host} has a leader: quorum is not lost" \
+      "start the hosts that are down. If ${host} was recovered, run the recover.sh of its bundle here"
+  done
+  for host in "$@"; do
+    if [[ "${STATE_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+        "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+    fi
+  done
+}
+
+# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+require_no_majority() {
+  local fix="$1"
+  local voters
+  local -a lists=()
+  for voters in "${VOTERS_OF[@]}"; do
+    if [[ -n "${voters}" ]]; then lists+=("${voters}"); fi
+  done
+  for voters in "${lists[@]:-${SERVERS[*]}}"; do require_minority_of "${voters}" "${fix}"; done
+}
+
+# Counts the voters in a list that can run, and sets TALLY.
+require_minority_of() {
+  local list="$1" fix="$2"
+  local voter quorum
+  local -a members available=()
+  IFS=', ' read -ra members <<<"${list}"
+  for voter in "${members[@]}"; do
+    if [[ "${voter}" == '(unstarted)' ]]; then continue; fi
+    require_known_server "${voter}"
+    if is_one_of "${STATE_OF["${voter}"]:-}" running startable; then available+=("${voter}"); fi
+  done
+  quorum=$((${#members[@]} / 2 + 1))
+  TALLY="${#available[@]} of ${#members[@]} voting members can run, ${quorum} required"
+  if ((${#available[@]} >= quorum)); then die 78 "${available[*]} can elect a leader: ${TALLY}" "${fix}"; fi
+}
+
+# A server that this bundle does not know cannot be probed, fenced or kept stopped.
+require_known_server() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory and compile again'
+  fi
+}
+
+require_valid_fenced_option() {
+  local fenced="${OPTIONS[--fenced]:-}"
+  local host
+  for host in ${fenced//,/ }; do
+    if ! is_one_of "${host}" "${OTHER_SERVERS[@]}"; then
+      die 64 "--fenced names ${host}, which is not one of the other servers" "choose from: ${OTHER_SERVERS[*]}"
+    fi
+  done
+}
+
+# Silence proves nothing, so the operator confirms that each unreachable server is off.
+require_fencing() {
+  local unreachable host typed
+  local -a unconfirmed=()
+  unreachable=$(get_other_servers_in unreachable)
+  for host in ${unreachable}; do
+    if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
+  done
+  if ((${#unconfirmed[@]} == 0)); then return; fi
+  if is_dry_run; then
+    info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${unreachable// /,}"
+    return
+  fi
+
+  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
+  for host in "${unconfirmed[@]}"; do
+    info "Is ${host} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
+    read -r typed || true
+    if [[ "${typed}" != "${host}" ]]; then
+      die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then add --fenced ${unreachable// /,}"
+    fi
+  done
+
+  # The answer may have taken minutes.
+  OPTIONS[--fenced]="${unreachable// /,}"
+  log "Confirmed: --fenced ${OPTIONS[--fenced]}"
+  require_quorum_lost
+  require_fencing
+}
+
+# Exits if another running server has, or might have, newer data than this revision.
+require_highest_revision() {
+  local revision="$1"
+  local host first=''
+  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
+  for host in $(get_other_servers_in running); do
+    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "could not read the revision of ${host}, which may have newer data" \
+        "run this script again in a minute, or compare the hosts with triage.sh"
+    elif ((${REVISION_OF["${host}"]} > revision)); then
+      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
+        "${first}recover on ${host} with its bundle; or, to give up those changes, power ${host} off and fence it"
+    fi
+  done
+}

@@ -1,0 +1,79 @@
+# etcd cannot save a snapshot without quorum. So a temporary etcd does it, as a one-member cluster on a copy of the
+# data. Unlike member/snap/db, the result includes the write-ahead log and has a checksum.
+salvage_snapshot() {
+  local file="$1"
+  local copy="${RUN_DIR}/copy"
+  copy_idle_data "${copy}"
+  until start_temporary_etcd "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; do
+    skip_newest_raft_snapshot "${copy}"
+  done
+  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
+  run etcdctl_within "${DEADLINE_TRANSFER}" snapshot save "${file}"
+  stop_temporary_etcd
+  run rm -rf -- "${copy:?}"
+}
+
+# A member without a leader writes nothing unless it restarts, so it can keep running. Sets COPIED_DIGEST.
+copy_idle_data() {
+  local copy="$1"
+  local digest stop_command
+  for _ in 1 2 3; do
+    COPIED_DIGEST=$(get_data_digest etcd)
+    run rm -rf -- "${copy:?}"
+    run cp -a --reflink=auto -- etcd "${copy}"
+    digest=$(get_data_digest etcd)
+    if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
+  done
+  stop_command=$(get_stop_command)
+  die 75 'etcd/ kept changing while it was being copied' \
+    "run this script again; if it happens again, stop the Control Plane first: ${stop_command}"
+}
+
+# After a power cut the database can be older than the newest raft snapshot. Without that file, etcd replays its log.
+skip_newest_raft_snapshot() {
+  local copy="$1"
+  local failure newest
+  failure=$(get_etcd_failure)
+  if [[ -z "${failure}" ]]; then
+    die 75 'the temporary etcd exited without reporting an error' \
+      "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"
+  fi
+  newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
+  if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then die_with_backups "etcd cannot read this host's data: ${failure}"; fi
+  info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
+  run mv -- "${newest}" "${newest}.aside"
+}
+
+# If this host's etcd was not running, it could not name the voters. Its stored host entries can.
+require_known_stored_servers() {
+  local root keys key mode
+  root=$(get_key_root)
+  keys=$(etcdctl get --prefix --keys-only "${root}/hosts/")
+  for key in ${keys}; do
+    if is_one_of "${key##*/}" "${HOSTS[@]}"; then continue; fi
+    mode=$(get_stored_value "/hosts/${key##*/}" | jq -r '.etcd_mode')
+    if [[ "${mode}" != 'client' ]]; then require_known_server "${key##*/}"; fi
+  done
+}
+
+report_salvage_loss() {
+  local revision="$1"
+  local discarded backups backup_revision path
+  discarded=$(sed -n 's/.*discarding uncommitted.*entries":\([0-9]*\).*/\1/p' "${RUN_DIR}/etcd.log")
+  info "Data loss: any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
+  backups=$(list_backups)
+  IFS=$'\t' read -r backup_revision _ path <<<"${backups}"
+  if [[ "${backup_revision}" =~ ^[0-9]+$ ]] && ((backup_revision > revision)); then
+    warn "${path} has a higher revision (${backup_revision}). To restore it instead, use --from"
+  fi
+}
+
+# If the cluster briefly regained quorum between the copy and the stop, the snapshot is out of date.
+refresh_stale_snapshot() {
+  local digest revision
+  digest=$(get_data_digest etcd)
+  if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
+  if revision=$(get_snapshot_revision etcd/member/snap/db) && ((revision <= $(<"${RUN_DIR}/revision"))); then return; fi
+  info 'etcd/ has changed since it was copied: saving the snapshot again'
+  prepare_snapshot
+}

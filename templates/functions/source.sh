@@ -1,0 +1,187 @@
+# The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
+require_recoverable_host() {
+  local directory="${1:-${DATA_DIR}}"
+  require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
+  require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  require_valid_certificates "${directory}/certificates"
+  require_api_certificates
+  require_renamable_data
+  require_free_loopback_ports
+  require_service_as_planned
+}
+
+# Decides what to restore, given the inventory's choice. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
+#   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
+#   backup     BACKUP_FILE
+#   restored   nothing, because phase 2 has already put a snapshot in place
+select_source() {
+  local planned_source="$1" planned_file="$2" planned_sha256="$3"
+  SOURCE='local' BACKUP_FILE='' CREDENTIALS_DIR="${DATA_DIR}"
+  if is_data_set_aside; then
+    SOURCE='restored'
+    require_same_source
+    require_service_stopped
+  elif [[ -n "${OPTIONS[--from]:-}" ]]; then
+    SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
+  elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
+    SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
+    require_checksum "${planned_file}" "${planned_sha256}"
+  elif [[ ! -e generated.config.json ]]; then
+    die_with_backups "${DATA_DIR} holds no Control Plane data"
+  fi
+  if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
+}
+
+# After a second loss, the current data is newer than the snapshot that the inventory names.
+has_been_restored() {
+  local marker
+  for marker in "plan-recovery/${PLAN}"-*/started; do
+    if [[ -e "${marker}" && ! -e "${marker%/*}/undone" ]]; then return 0; fi
+  done
+  return 1
+}
+
+require_same_source() {
+  local restored
+  restored=$(<"${RUN_DIR}/source")
+  if [[ "${OPTIONS[--from]:-${restored}}" != "${restored}" ]]; then
+    die 78 "phase 2 has already restored ${restored}" "leave out --from to continue, or roll back with ${UNDO_SCRIPT} first"
+  fi
+}
+
+require_checksum() {
+  local file="$1" expected="$2"
+  local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
+  if [[ ! -f "${file}" ]]; then die 78 "${file} does not exist" "${fix}"; fi
+  if [[ -z "${expected}" ]]; then return; fi
+  actual=$(sha256sum <"${file}" | cut -d ' ' -f 1)
+  if [[ "${actual}" != "${expected}" ]]; then
+    die 78 "${file} is not the snapshot that the inventory names: its SHA-256 is ${actual}" "${fix}"
+  fi
+}
+
+# Verifies BACKUP_FILE and sets BACKUP_REVISION. An archive of this host also supplies the credentials, because
+# those are certain to match its snapshot.
+load_backup() {
+  local directory="${SCRATCH}/backup"
+  local summary backup_host backup_ca own_ca
+  require_etcd_tools 'etcdutl'
+  mkdir -- "${directory}"
+  open_backup "${BACKUP_FILE}" "${directory}"
+  summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
+  read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
+
+  if own_ca=$(get_ca_fingerprint certificates/ca.crt 2>/dev/null) && [[ "${own_ca}" != "${backup_ca}" ]]; then
+    die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
+  fi
+  if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
+    CREDENTIALS_DIR="${directory}"
+  elif [[ ! -e generated.config.json ]]; then
+    die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
+      "use a backup archive of ${HOST}${backup_host:+, or restore this one on a machine with the address of ${backup_host}}"
+  fi
+}
+
+require_usable_source() {
+  if [[ -n "${BACKUP_FILE}" ]]; then require_free_space "${BACKUP_FILE}" 2; fi
+  if [[ "${SOURCE}" == 'backup' ]]; then
+    require_highest_revision "${BACKUP_REVISION}"
+    report_backup_loss
+  elif [[ "${SOURCE}" == 'local' ]]; then
+    require_local_data
+    # If it is unknown here, prepare_snapshot compares the revision before anything is stopped.
+    if [[ -z "${BACKUP_FILE}" && "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
+      require_highest_revision "${REVISION_OF["${HOST}"]}"
+    fi
+  fi
+}
+
+require_local_data() {
+  local fingerprint
+  if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+  if ! grep -aqsF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
+    die_with_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
+  fi
+  require_free_space etcd 3 # a copy, the snapshot and the restored data
+}
+
+report_backup_loss() {
+  local created age own_revision="${REVISION_OF["${HOST}"]}"
+  created=$(jq -r .created "${SCRATCH}/backup/manifest.json")
+  age=$(get_age "${created}")
+  info "Data loss: every Control Plane change after revision ${BACKUP_REVISION} (backup age: ${age}). Postgres data is not rolled back"
+  if [[ "${own_revision}" != 'unknown' ]] && ((own_revision > BACKUP_REVISION)); then
+    warn "this host's etcd is running with newer data (revision ${own_revision}), which will be set aside"
+  fi
+}
+
+# Exits because this host's data cannot be used, and lists the other sources.
+die_with_backups() {
+  local problem="$1"
+  local backups revision created path age best=''
+  backups=$(list_backups)
+  while IFS=$'\t' read -r revision created path; do
+    if [[ -z "${path}" ]]; then continue; fi
+    age=$(get_age "${created}")
+    info "Backup: revision ${revision}, age ${age}: ${path}"
+    if [[ -z "${best}" ]]; then printf -v best '%q' "${path}"; fi
+  done <<<"${backups}"
+  if [[ -n "${BACKUP_FILE:-}" ]]; then info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"; fi
+  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
+  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best:-FILE}"
+}
+
+# Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
+prepare_snapshot() {
+  local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision=''
+  EXIT_HOOKS+=(remove_working_copies)
+  remove_working_copies
+  run mkdir -p -- "${RUN_DIR}"
+  if [[ "${SOURCE}" == 'local' ]]; then
+    salvage_snapshot "${candidate}"
+    if ! revision=$(get_snapshot_revision "${candidate}"); then die_with_backups 'the snapshot of etcd/ is damaged'; fi
+  fi
+  if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
+    run rm -f -- "${candidate}"
+    extract_snapshot "${BACKUP_FILE}" "${candidate}"
+    origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
+  fi
+  require_highest_revision "${revision}"
+  if [[ "${SOURCE}" == 'local' ]]; then report_salvage_loss "${revision}"; fi
+
+  # Whatever an earlier attempt derived from its snapshot is now out of date.
+  if has_marker id; then run rm -f -- plan-recovery/seal; fi
+  run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
+  run sync -- "${candidate}"
+  run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"
+  run write_file "${RUN_DIR}/revision" <<<"${revision}"
+  run write_file "${RUN_DIR}/source" <<<"${origin}"
+}
+
+remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}"/saving.db*; }
+
+# Installs the credentials from the opened backup. Differing ones are set aside.
+install_credentials() {
+  local name
+  record_machine_id
+  for name in certificates generated.config.json; do
+    if diff -r -- "${CREDENTIALS_DIR}/${name}" "${name}" >/dev/null 2>&1; then continue; fi
+    set_aside "${name}"
+    copy_atomically "${CREDENTIALS_DIR}/${name}" "${name}"
+  done
+  install_missing_files "${CREDENTIALS_DIR}/files"
+}
+
+# Copies the files of a tree to the same paths below /, unless they exist.
+install_missing_files() {
+  local tree="$1"
+  local paths path
+  if [[ ! -d "${tree}" ]]; then return; fi
+  paths=$(find "${tree}" -type f -printf '/%P\n')
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
+    run install -D -m 600 -- "${tree}${path}" "${path}"
+    info "Installed ${path} from the backup"
+  done <<<"${paths}"
+}

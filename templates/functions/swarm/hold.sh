@@ -1,0 +1,73 @@
+# Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
+# the container needs the gate as a bind mount. Labels keep the settings that release_service restores.
+hold_service() {
+  local service="$1" data_dir="$2"
+  local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
+  local saved_delay delay mode
+  local -a labels=()
+  saved_delay=$(get_saved_restart_delay "${service}")
+  if [[ -z "${saved_delay}" ]]; then
+    delay=$(get_service_spec "${service}" '(.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9')
+    mode=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))')
+    labels=(--label-add "plan.recovery.env=${delay}s")
+    if [[ -n "${mode}" ]]; then labels+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
+  fi
+  # Docker reads a mount as a CSV record.
+  run docker service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s "${labels[@]}" \
+    --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+}
+
+# Prints nothing unless the service is held.
+get_saved_restart_delay() {
+  local service="$1"
+  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
+}
+
+# Updates a service with the given options, and removes its hold if it has one.
+release_service() {
+  local service="$1"
+  local saved_delay saved_mode
+  local -a changes=("${@:2}")
+  saved_delay=$(get_saved_restart_delay "${service}")
+  if [[ -n "${saved_delay}" ]]; then
+    changes+=(--mount-rm /plan-recovery --label-rm plan.recovery.env)
+    if [[ "${saved_delay}" == *[0-9]*s ]]; then changes+=(--restart-delay "${saved_delay}"); fi
+    saved_mode=$(get_service_spec "${service}" '.Labels["plan.recovery.mode"]')
+    if [[ -n "${saved_mode}" ]]; then
+      changes+=(--env-add "PGEDGE_ETCD_MODE=${saved_mode}" --label-rm plan.recovery.mode)
+    else
+      changes+=(--env-rm PGEDGE_ETCD_MODE)
+    fi
+  fi
+  run docker service update "${changes[@]}" --detach "${service}"
+}
+
+# Prints those of the hosts that have a service. That of a removed host may have been deleted.
+get_deployed_hosts() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+  done
+}
+
+scale_down_hosts() {
+  local deployed host
+  local -a scales=()
+  deployed=$(get_deployed_hosts "$@")
+  for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
+  if ((${#scales[@]} > 0)); then run docker service scale --detach "${scales[@]}"; fi
+}
+
+hold_returning_servers() {
+  local deployed host
+  deployed=$(get_deployed_hosts "$@")
+  for host in ${deployed}; do
+    if is_registered "${host}"; then hold_service "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}"; fi
+  done
+}
+
+release_other_servers() {
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do retire_service "${SERVICE_OF["${host}"]}"; done
+}

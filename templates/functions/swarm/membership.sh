@@ -1,0 +1,106 @@
+# Finds out whether this machine is in the recovery host's Swarm, and sets SWARM_MEMBERSHIP to member, foreign or
+# none. If it has to join, this also reads the join token for the given role.
+assess_swarm_membership() {
+  local role="$1"
+  poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
+    probe_swarm_membership || true
+  read -r SWARM_MEMBERSHIP SWARM_NODE <<<"${LAST_STATE}"
+  debug "Swarm membership: ${SWARM_MEMBERSHIP} ${SWARM_NODE}"
+  case "${SWARM_MEMBERSHIP}" in
+    member) ;;
+    foreign | none) require_swarm_token "${role}" ;;
+    locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    *)
+      die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${SWARM_MEMBERSHIP}" \
+        'systemctl restart docker, wait a minute, then run this script again. If that does not help: docker swarm leave --force'
+      ;;
+  esac
+}
+
+# Compares node IDs rather than addresses, because the Swarm may use another network than etcd. Only the certificates
+# can prove that it is another Swarm: while Docker reconnects, its list of managers is incomplete.
+probe_swarm_membership() {
+  local node_state manager known_managers
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  manager=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
+  known_managers=$(get_docker_info '.Swarm.RemoteManagers[]?.NodeID')
+  if [[ "${node_state}" == 'inactive' ]]; then
+    echo none
+  elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
+    get_docker_info '"member \(.Swarm.NodeID)"'
+  elif has_foreign_swarm_certificate; then
+    echo foreign
+  else
+    echo "${node_state:-unknown}"
+  fi
+}
+
+has_foreign_swarm_certificate() {
+  local docker_root own_id remote_id
+  docker_root=$(get_docker_info .DockerRootDir)
+  own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
+  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_SWARM}" </dev/null | get_swarm_id) || true
+  [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
+} 2>/dev/null
+
+get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
+
+# Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
+require_swarm_token() {
+  local role="$1"
+  local file="${OPTIONS[--swarm-token-file]:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token -q ${role}"
+  SWARM_TOKEN=''
+  if is_dry_run && [[ "${file:--}" == '-' || -p "${file}" ]]; then
+    info "You will need the Swarm's join token. To get it, ${how}"
+    return
+  elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
+    info "Paste the Swarm's join token (${how}):"
+    read -rs SWARM_TOKEN || true
+  elif [[ -r "${file}" ]]; then
+    SWARM_TOKEN=$(<"${file}")
+  fi
+  if [[ ! "${SWARM_TOKEN}" =~ SWMTKN-[A-Za-z0-9-]+ ]]; then
+    die 64 "the Swarm's join token is required${file:+, and ${file} does not contain one}" \
+      "${how}; then add --swarm-token-file FILE here, or - to paste it"
+  fi
+  SWARM_TOKEN="${BASH_REMATCH[0]}"
+}
+
+# This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
+join_swarm() {
+  local address
+  address=$(get_advertise_address)
+  jq -R --arg own "${address}" --arg remote "${RECOVERY_SWARM}" \
+    '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
+    <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker swarm leave --force; fi
+  run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_HOST#unix://}" -H 'Content-Type: application/json' \
+    --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
+  if [[ -s "${SCRATCH}/output" ]]; then
+    die 78 "could not join the Swarm at ${RECOVERY_SWARM}: $(<"${SCRATCH}/output")" \
+      'check the token and ports 2377 and 7946, or run docker swarm join yourself; then run this script again'
+  fi
+}
+
+# Succeeds if this machine is, or is about to become, another Swarm node than the cluster has on record.
+is_new_node() {
+  local recorded
+  recorded=$(get_host_field "${HOST}" .cohort.member_id)
+  [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
+}
+
+pin_service_here() {
+  local node
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  pin_service "${SERVICE}" "${node}"
+}
+
+# Old managers may have elected a leader of their own. In their Swarm, the recovery host is down.
+probe_recovery_node() {
+  local node
+  node=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
+  docker_once node inspect "${node}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+} 2>/dev/null

@@ -1,0 +1,61 @@
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Prints the state of the node that a service runs on: ready, down or unknown.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
+  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+  fi
+  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+} 2>/dev/null
+
+# Pins a service to the node of a replacement machine, and drops the node that it replaces.
+pin_service() {
+  local service="$1" node="$2"
+  local old_node constraints constraint
+  local -a changes=()
+  old_node=$(get_pinned_node "${service}")
+  if [[ "${old_node}" == "${node}" ]]; then return; fi
+  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
+  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
+    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then changes+=(--constraint-rm "${constraint}"); fi
+  done <<<"${constraints}"
+  run docker service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
+  if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
+    run docker_once node demote "${old_node}" || true
+    run docker_once node rm --force "${old_node}" || true
+  fi
+}
+
+# Starts a client host's Control Plane, which a Swarm worker cannot do for itself.
+start_client_service() {
+  local host="$1"
+  local service="${SERVICE_OF["${host}"]}"
+  local node_state
+  node_state=$(probe_service_node "${service}")
+  if [[ "${node_state}" != 'ready' ]]; then
+    if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" 'ready.*' probe_client_node "${host}"; then
+      die 75 "${host} is not a ready node of this Swarm" \
+        "start it and run bash recover.sh there, then run this script again. Only if it is lost for good: bash recover.sh --gone ${host}"
+    fi
+    if [[ "${LAST_STATE}" != 'ready' ]]; then pin_service "${service}" "${LAST_STATE##* }"; fi
+  fi
+  run docker service scale --detach "${service}=1"
+}
+
+# Prints `ready as NODE_ID` for a ready node at one of the host's addresses, or else the state of its service's node.
+probe_client_node() {
+  local host="$1"
+  local address ip_addresses
+  ip_addresses=$(for address in ${ADDRESSES_OF["${host}"]}; do get_ip_addresses "${address}"; done)
+  get_nodes | jq -ner --arg addresses "${ip_addresses}" 'input
+    | map(select(.Status | .State == "ready" and (.Addr | IN($addresses | splits("\n")))))
+    | max_by(.CreatedAt) | "ready as \(.ID | strings)"' || probe_service_node "${SERVICE_OF["${host}"]}"
+}

@@ -1,0 +1,83 @@
+get_running_task() {
+  local service="$1"
+  docker service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
+}
+
+# Since Control Plane 0.8, a client host that kept running gets no more work after a restore.
+restart_stale_clients() {
+  local restored deployed host task created_at created
+  if ! has_marker started; then return; fi
+  restored=$(date -r "${RUN_DIR}/started" +%s)
+  deployed=$(get_deployed_hosts "$@")
+  for host in ${deployed}; do
+    task=$(get_running_task "${SERVICE_OF["${host}"]}")
+    if [[ -z "${task}" ]] || ! is_registered "${host}"; then continue; fi
+    created_at=$(docker inspect "${task}" | jq -r '.[0].CreatedAt')
+    created=$(date -d "${created_at}" +%s)
+    if ((created <= restored)); then run docker service update --force --detach "${SERVICE_OF["${host}"]}"; fi
+  done
+}
+
+# Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A held server is
+# restarted under every policy, because Swarm cannot remove a hold in any other way.
+select_restarts() {
+  local policy="$1"
+  local host saved_delay
+  local -a candidates=("${OTHER_SERVERS[@]}" "${HOST}")
+  RESTARTS=()
+  if [[ "${policy}" == 'all-at-once' ]]; then
+    candidates=("${CLIENTS[@]}" "${candidates[@]}")
+  elif ((${#VOTERS[@]} < 3)); then
+    info 'No server is restarted, because quorum needs every one. Run this script again once there are three voting members'
+    return
+  fi
+  for host in "${candidates[@]}"; do
+    if ! is_registered "${host}"; then continue; fi
+    saved_delay=$(get_saved_restart_delay "${SERVICE_OF["${host}"]}")
+    if [[ -n "${saved_delay}" ]] || has_marker "restarting.${host}"; then
+      RESTARTS+=("${host}")
+    elif [[ "${policy}" != 'none' ]] && has_marker started && ! has_marker "restarted.${host}"; then
+      RESTARTS+=("${host}")
+    fi
+  done
+}
+
+# Restarts hosts together, once every voter is healthy.
+restart_hosts() {
+  local host
+  local -A old_task_of=()
+  for host in "$@"; do
+    require_ready_node "${host}"
+    old_task_of["${host}"]=$(get_running_task "${SERVICE_OF["${host}"]}")
+  done
+  require_healthy_voters
+  run mkdir -p -- "${RUN_DIR}"
+  for host in "$@"; do
+    set_marker "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
+    release_service "${SERVICE_OF["${host}"]}" --force
+  done
+  for host in "$@"; do
+    wait_for "${DEADLINE_API}" "${host} to restart" running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
+    wait_for_healthy_hosts "${host}"
+    run mv -T -- "${RUN_DIR}/restarting.${host}" "${RUN_DIR}/restarted.${host}"
+  done
+}
+
+# If Docker has given up on the Swarm, the container keeps running, but nothing would start it again.
+require_ready_node() {
+  local host="$1"
+  if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" ready probe_service_node "${SERVICE_OF["${host}"]}"; then
+    die 75 "the Swarm node of ${host} is ${LAST_STATE}" "on ${host}: systemctl restart docker; then run this script again"
+  fi
+}
+
+probe_new_task() {
+  local service="$1" old_task="$2"
+  local task
+  task=$(get_running_task "${service}")
+  if [[ -z "${task}" || "${task}" == "${old_task}" ]]; then
+    echo stopping
+  else
+    docker_once inspect "${task}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+  fi
+}

@@ -1,0 +1,120 @@
+# Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive or create.
+assess_swarm() {
+  local node_state
+  load_docker_info
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'inactive' ]]; then
+    SWARM_ACTION='create'
+    require_stack_source 'this machine is not in a Swarm'
+    return
+  fi
+  require_swarm_manager
+  SWARM_ACTION=$(get_swarm_action)
+  if [[ "${SWARM_ACTION}" == 'revive' ]]; then
+    require_no_autolock
+    warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
+  else
+    require_no_foreign_mark
+    require_own_service
+  fi
+}
+
+require_swarm_manager() {
+  local node_state is_manager error
+  local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  is_manager=$(get_docker_info .Swarm.ControlAvailable)
+  error=$(get_docker_info .Swarm.Error)
+  case "${node_state}:${is_manager}" in
+    active:true | pending:true) ;;
+    locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    pending:*) die 75 'this machine is still connecting to its Swarm' "run this script again in a minute. If no manager is left: ${start_over}" ;;
+    active:*) die 78 'this machine is a Swarm worker' "on a manager: docker node promote. If no manager is left: ${start_over}" ;;
+    *) die 78 "this machine's Swarm is in state ${node_state}: ${error}" "systemctl restart docker. If that does not help: ${start_over}" ;;
+  esac
+}
+
+# Counts the managers, because for half a minute after losing quorum Docker answers as if it had a leader.
+get_swarm_action() {
+  local listing reachable leader
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening 2 "${other_managers[@]}" | wc -l)
+  if ((${#other_managers[@]} == 0)); then
+    leader=$(probe_swarm_leader)
+    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
+  elif ((2 * (reachable + 1) <= ${#other_managers[@]} + 1)); then
+    echo revive
+  else
+    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${#other_managers[@]} other managers up" \
+      elected probe_swarm_leader
+    echo keep
+  fi
+}
+
+# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
+require_no_autolock() {
+  local docker_root
+  docker_root=$(get_docker_info .DockerRootDir)
+  if grep -q ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    die 78 'this Swarm is autolocked, so it cannot be revived' \
+      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+  fi
+}
+
+require_no_foreign_mark() {
+  local own_node marks
+  own_node=$(get_docker_info .Swarm.NodeID)
+  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
+  if [[ -n "${marks}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${marks}" \
+      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
+  fi
+}
+
+require_own_service() {
+  local existing
+  existing=$(get_service_names)
+  if has_marker deploying || ! is_listed "${SERVICE}" "${existing}"; then
+    SWARM_ACTION='create'
+    require_stack_source "the Swarm has no complete stack with service ${SERVICE}"
+  fi
+}
+
+# Makes this machine the only manager, with the network settings that it had.
+revive_swarm() {
+  local docker_root address listing
+  local -a settings
+  docker_root=$(get_docker_info .DockerRootDir)
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  listing=$(jq -r --arg address "${address}" 'with_entries(select(.value | IN("", 0, "0.0.0.0:2377") | not))
+    | {"--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address), "--listen-addr": .ListenAddr,
+       "--data-path-addr": .DataPathAddr, "--data-path-port": .DataPathPort}
+    | to_entries[] | select(.value) | .key, .value' "${docker_root}/swarm/docker-state.json")
+  mapfile -t settings <<<"${listing}"
+  run docker swarm init --force-new-cluster "${settings[@]}"
+  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
+  load_docker_info
+}
+
+# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
+# address from which it reaches another host.
+get_advertise_address() {
+  local host ip_address
+  for host in "${HOST}" "${HOSTS[@]}"; do
+    for ip_address in $(get_ip_addresses "${ADDRESSES_OF["${host}"]%% *}" || true); do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${host}" == "${HOST}" ]]; then
+        echo "${ip_address}"
+      else
+        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}

@@ -1,0 +1,155 @@
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+get_stop_command() { echo "docker service scale --detach ${SERVICE}=0"; }
+
+get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
+
+# Requires the inventory's data directory and API port: on other ports, a healthy cluster looks like a lost one.
+require_service_as_planned() {
+  local container sources port
+  local fix='correct the inventory, and compile again'
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then return; fi
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if ! has_data_dir_among "${sources}"; then die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"; fi
+  port=$(jq -r '.Config.Env[] | capture("^PGEDGE_HTTP__PORT=(?<port>.*)").port' <<<"${container}")
+  if [[ -n "${port}" && "${port}" != "${API_URL##*:}" ]]; then
+    die 78 "${SERVICE} serves its API on port ${port}, not ${API_URL##*:}" "${fix}"
+  fi
+}
+
+has_data_dir_among() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}")
+  while IFS= read -r source; do
+    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+require_service_stopped() {
+  local replicas state
+  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
+  state=$(get_service_state)
+  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
+    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
+      "docker service scale --detach ${SERVICE}=0, then run this script again"
+  fi
+}
+
+# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
+stop_service() {
+  run docker service scale --detach "${SERVICE}=0"
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
+  kill_containers
+}
+
+# While Swarm replaces a task, it can miss that the service was scaled down, and would start the task 5 s later.
+cancel_tasks() {
+  local tasks
+  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
+  if [[ -z "${tasks}" ]]; then
+    echo stopped
+  else
+    run docker_once service scale --detach "${SERVICE}=0"
+    echo scheduled
+  fi
+}
+
+# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+kill_containers() {
+  local containers id
+  containers=$(get_containers)
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
+}
+
+# An earlier recovery may have left a hold on it.
+start_service() { release_service "${SERVICE}" --replicas 1; }
+
+# Stops a returning host's Control Plane once its gate is closed. This needs no manager: see hold_service.
+stop_returning_service() { kill_containers; }
+
+# Starts a returning host's Control Plane once its gate is open, and waits until its API answers.
+start_returning_service() {
+  local replicas
+  # Swarm starts a held service by itself, but a rollback may have scaled it down.
+  if replicas=$(with_timeout 3 'docker' service inspect "${SERVICE}" 2>/dev/null | jq '.[0].Spec.Mode.Replicated.Replicas') \
+    && [[ "${replicas}" == 0 ]]; then
+    hold_service "${SERVICE}" "${DATA_DIR}"
+  fi
+  poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
+  if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
+    die 75 "Docker does not start ${SERVICE}: ${LAST_STATE}" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  fi
+}
+
+# Docker gives up for good if it once fails to rejoin a Swarm that was revived without it.
+probe_returning_service() {
+  local service_state node_state
+  service_state=$(get_service_state)
+  if [[ "${service_state}" == 'running' ]]; then
+    probe_api "${API_URL}"
+    return
+  fi
+  node_state=$(docker_once info --format '{{json .}}' | jq -r .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
+}
+
+# A rollback on a returning host must be able to keep its Control Plane stopped, by the hold or by scaling it down.
+require_stoppable_service() {
+  local leader state held
+  leader=$(probe_swarm_leader)
+  state=$(get_service_state)
+  if [[ "${leader}" == 'elected' || "${state}" == 'stopped' ]]; then return; fi
+  held=$(get_latest_container | jq 'any(.Mounts[]; .Destination == "/plan-recovery")')
+  if [[ "${held}" != 'true' ]]; then
+    die 78 "${SERVICE} is running, and this machine cannot scale it down" \
+      "on a Swarm manager: docker service scale --detach ${SERVICE}=0, then run this script again"
+  fi
+}
+
+stop_service_for_rollback() {
+  local leader
+  leader=$(probe_swarm_leader)
+  if [[ "${leader}" == 'elected' ]]; then stop_service; else kill_containers; fi
+}
+
+# Keeps the service of a removed host from starting with its old data.
+retire_service() {
+  local service="$1"
+  local existing
+  existing=$(get_service_names)
+  if is_listed "${service}" "${existing}"; then release_service "${service}" --replicas 0; fi
+}
+
+# Prints `held` if this Swarm controls another host, and so keeps its Control Plane stopped.
+probe_remote_hold() {
+  local host="$1"
+  local node_state
+  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
+  if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
+}
+
+# The mark tells other hosts, and their backup timers, that a recovery is in progress. It is a node label.
+set_recovery_mark() {
+  local node
+  node=$(get_docker_info .Swarm.NodeID)
+  run docker node update --availability active --label-add "plan.recovery=${RUN_DIR##*/}" "${node}"
+}
+
+# This includes the mark of a recovery host that was itself lost.
+clear_recovery_mark() {
+  local nodes node
+  nodes=$(docker node ls --quiet --filter node.label=plan.recovery)
+  for node in ${nodes}; do run docker node update --label-rm plan.recovery "${node}"; done
+}

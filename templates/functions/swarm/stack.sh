@@ -1,0 +1,130 @@
+# Sets STACK_SOURCE to the stack file for a new Swarm: the inventory's, or the one in a backup archive.
+require_stack_source() {
+  local reason="$1"
+  local backups latest
+  for STACK_SOURCE in "${STACK_FILE}" "${SCRATCH}/backup/stack.yaml" "${DATA_DIR}/plan-recovery/stack.yaml"; do
+    if [[ -s "${STACK_SOURCE}" ]]; then return; fi
+  done
+  backups=$(list_backups)
+  IFS=$'\t' read -r _ _ latest <<<"${backups}"
+  if [[ "${latest}" == *.tar ]]; then
+    mkdir -- "${SCRATCH}/latest"
+    open_backup "${latest}" "${SCRATCH}/latest"
+    STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
+  fi
+  if [[ ! -s "${STACK_SOURCE}" ]]; then
+    die 78 "${reason}, and there is no stack file to deploy" \
+      "copy it to ${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}, then run this script again"
+  fi
+}
+
+get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
+
+# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that none
+# starts before its data is in place.
+create_swarm() {
+  local node_state address node stack_file
+  stack_file=$(get_stack_file)
+  if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
+  set_marker deploying
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'inactive' ]]; then
+    address=$(get_advertise_address)
+    run docker_once swarm init --advertise-addr "${address}"
+  fi
+  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  run docker node update --availability drain "${node}"
+  run deploy_stack "${stack_file}"
+  scale_down_hosts "${HOSTS[@]}"
+  pin_service "${SERVICE}" "${node}"
+  run touch -- plan-recovery/new-swarm
+  run rm -- "${RUN_DIR}/deploying"
+}
+
+# Docker 20.10 needs a version line, and there may be no registry. Relative paths start at the file's directory.
+deploy_stack() (
+  local file="$1"
+  local text
+  text=$(<"${file}")
+  if ! grep -qE '^(version| *\{? *"version") *:' <<<"${text}"; then text+=$'\nversion: "3.8"'; fi
+  cd -- "${file%/*}/"
+  with_timeout "${DEADLINE_SWARM}" 'docker' stack deploy --resolve-image never --compose-file - "${STACK}" <<<"${text}"
+)
+
+# Prints NAME NODE_ID for each service of the stack that is pinned to a node.
+get_pins() {
+  local deployed host node
+  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  for host in ${deployed}; do
+    node=$(get_pinned_node "${SERVICE_OF["${host}"]}")
+    if [[ -n "${node}" ]]; then echo "${SERVICE_OF["${host}"]#"${STACK}_"} ${node}"; fi
+  done
+}
+
+record_pins() {
+  local pins
+  if has_marker pins; then return; fi
+  pins=$(get_pins)
+  run write_file "${RUN_DIR}/pins" <<<"${pins}"
+}
+
+# Prints a stack file with each node.id constraint set to the current node of the service above it.
+get_corrected_stack() {
+  local file="$1" pins="$2"
+  PINS="${pins}" awk '
+    BEGIN { count = split(ENVIRON["PINS"], words); for (i = 1; i < count; i += 2) node_of[words[i]] = words[i + 1] }
+    /^ *[^ #\r]/ {
+      indent = match($0, /[^ ]/)
+      if (indent <= service_indent) service = ""
+      key = $1
+      gsub(/["\047\r]/, "", key)
+      if (service == "" && sub(/:$/, "", key) && key in node_of) { service = key; service_indent = indent }
+      if (service != "" && match($0, /node\.id *== */)) {
+        head = substr($0, 1, RSTART + RLENGTH - 1)
+        tail = substr($0, RSTART + RLENGTH)
+        sub(/^[a-z0-9]+/, node_of[service], tail)
+        $0 = head tail
+      }
+    }
+    { print }' "${file}"
+}
+
+# Deploying a stack file that pins replaced nodes would stop those servers, and can lose quorum again. Sets PINS, and
+# CORRECTED_STACK to the text of a corrected copy if one is needed.
+assess_stack_file() {
+  local file
+  file=$(get_stack_file)
+  PINS=$(get_pins)
+  CORRECTED_STACK=''
+  if [[ ! -s "${file}" ]]; then return; fi
+  CORRECTED_STACK=$(get_corrected_stack "${file}" "${PINS}")
+  if [[ "${CORRECTED_STACK}" == "$(<"${file}")" ]]; then CORRECTED_STACK=''; fi
+}
+
+is_corrected_stack_pending() {
+  local file
+  file=$(get_stack_file)
+  [[ -n "${CORRECTED_STACK}" ]] && ! cmp -s - "${file}.corrected" <<<"${CORRECTED_STACK}"
+}
+
+write_corrected_stack() {
+  local file
+  file=$(get_stack_file)
+  run write_file "${file}.corrected" <<<"${CORRECTED_STACK}"
+}
+
+report_stack_file() {
+  local file name node
+  file=$(get_stack_file)
+  if [[ -n "${CORRECTED_STACK}" ]]; then
+    warn "${file} pins replaced nodes, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
+    file+='.corrected'
+  fi
+  while read -r name node; do
+    if has_marker pins && ! grep -qsF -- "${node}" "${RUN_DIR}/pins" "${file}"; then
+      warn "before the next docker stack deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
+    fi
+  done <<<"${PINS}"
+}
