@@ -13,6 +13,7 @@ writeFileSync(
       script,
       start,
       recover,
+      rest.recoverAny,
       triage,
       watch,
       alerts,

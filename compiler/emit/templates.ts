@@ -4,7 +4,6 @@ import { readdirSync, readFileSync } from 'node:fs';
 import type { Role } from '../plan/ir.ts';
 import { packageRoot } from '../util/package-root.ts';
 import { convertTemplateToHtml } from './runbook/markdown.ts';
-import { readFunctions } from './scripts/functions.ts';
 
 /** The template files. */
 export type Templates = ReturnType<typeof loadTemplates>;
@@ -15,23 +14,32 @@ const folder = new URL('templates/', packageRoot);
 export function loadTemplates() {
   const read = (name: string) => readFileSync(new URL(name, folder), 'utf8');
   const namesIn = (place: string) => readdirSync(new URL(place, folder)).sort();
+  const readBash = (...places: readonly string[]) =>
+    places
+      .flatMap((place) => namesIn(place).map((name) => place + name))
+      .filter((path) => path.endsWith('.sh'))
+      .map(read)
+      .join('\n');
   const runbook = read('runbook.md.hbs');
   const scripts = namesIn('scripts/').map((name) => [
     name.replace(/\.sh\.hbs$/u, ''),
     read(`scripts/${name}`),
   ]);
   return {
-    /** By role, the title and the page of a script. */
+    /** The header and main section of each kind of script. */
     scripts: Object.fromEntries(scripts) as Readonly<Record<Role, string>>,
-    /** What is around the page in every script. */
+    /** The layout of a script. */
     script: read('script.sh.hbs'),
-    /** How every script begins: with an environment of its own. */
+    /** The first lines of every script, which restart it in a clean environment. */
     start: read('start.sh.hbs'),
-    /** How every script ends. */
-    frame: read('frame.sh').trimEnd(),
-    /** What the pages call. A script carries the functions that it reaches. */
-    functions: namesIn('functions/').flatMap((name) => readFunctions(read(`functions/${name}`))),
+    runtime: read('runtime.sh').trimEnd(),
+    /** The functions that scripts can call, for each orchestrator. */
+    library: {
+      swarm: readBash('functions/', 'functions/swarm/'),
+      systemd: readBash('functions/', 'functions/systemd/'),
+    },
     recover: read('recover.sh.hbs'),
+    recoverAny: read('recover-any.sh.hbs'),
     triage: read('triage.sh.hbs'),
     watch: read('watch.sh.hbs'),
     /** Rules of Prometheus for the metrics of watch.sh. */
@@ -59,13 +67,13 @@ export function sh(value: unknown): string {
   if (typeof value !== 'string') throw new TypeError(`not a string: ${typeof value}`);
   if (value.includes('\0')) throw new TypeError('bash strings cannot contain NUL');
   const inside = value.replace(awkward, (found) =>
-    found === "'" ? "'\\''" : `'"${found.replaceAll('\\', '\\\\')}"'`,
+    found === "'" ? "'\\''" : `'"${found.replace(/[\\$`]/gu, '\\$&')}"'`,
   );
   return `'${inside}'`;
 }
 
-// ShellCheck takes a typographic quote in single quotes, and a backslash before their end, for a slip.
-const awkward = /'|[\\\u2018-\u201b]*[\u2018-\u201b]|\\+(?='|$)/gu;
+// In single quotes, ShellCheck takes $, backticks, typographic quotes and a final backslash for mistakes.
+const awkward = /'|[\\$`\u2018-\u201b]*[$`\u2018-\u201b]|\\+(?='|$)/gu;
 
 /** A value as `sh` quotes it. */
 export const quotedValue = /'(?:[^']|'\\''|'"[^"]*"')*'/gu;

@@ -28,6 +28,8 @@ export function buildPlan(inventory: Inventory, quorum: Quorum, choice: Recovery
     cluster: {
       name: inventory.cluster,
       notes: inventory.notes,
+      orchestrator: inventory.orchestrator,
+      systemd: inventory.systemd,
       stack: swarm.stack,
       stackFile: swarm.stackFile,
       dockerSocket: swarm.dockerSocket,
@@ -37,7 +39,7 @@ export function buildPlan(inventory: Inventory, quorum: Quorum, choice: Recovery
     },
     recovery: { ...asked, ...choice, toolsDirectory: tools.directory },
     quorum: { verdict, servers, lost, threshold, words },
-    scripts: planScripts(hosts, chosen, recovery.rejoin),
+    scripts: planScripts(inventory, chosen),
   });
 }
 

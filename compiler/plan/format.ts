@@ -1,7 +1,7 @@
 // The version of the form of a plan.
 
 /** Raised whenever the shape of a plan changes. read.ts reads all earlier ones. */
-export const planFormat = 'plan/4';
+export const planFormat = 'plan/5';
 
 /** The number of a format such as `plan/4`; null if it is none. */
 export function formatNumber(format: unknown): number | null {

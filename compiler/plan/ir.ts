@@ -3,7 +3,7 @@
 import * as z from 'zod';
 import { absolutePath, id, line, resolvedHost, type ValueOf, word } from '../cluster/hosts.ts';
 import { quorumObject, recoveryChosen } from '../cluster/quorum.ts';
-import { apiObject, beforeObject, recoveryObject, swarmObject } from '../inventory/schema.ts';
+import { apiObject, beforeObject, orchestratorField, recoveryObject, swarmObject, systemdObject } from '../inventory/schema.ts';
 import { bundledTools } from '../tools/tool.ts';
 import { planFormat } from './format.ts';
 
@@ -23,6 +23,7 @@ const role = z.enum([
   'client-join',
   'clients',
   'verify',
+  're-add',
   'snapshot',
   'rehearse',
   'install-timer',
@@ -55,6 +56,8 @@ export type Script = ValueOf<typeof scriptObject>;
 const clusterObject = z.strictObject({
   name: id,
   notes: z.string().nullable(),
+  orchestrator: orchestratorField.unwrap(),
+  systemd: systemdObject.unwrap(),
   stack: word,
   stackFile: swarmObject.unwrap().shape.stackFile.unwrap(),
   /** Docker's socket on every host. */

@@ -4,7 +4,7 @@
 import type { Script } from './ir.ts';
 
 /** What decides the path of a script. */
-type Named = Pick<Script, 'role' | 'host' | 'subject' | 'when'>;
+type Named = Pick<Script, 'role' | 'host' | 'subject' | 'when' | 'order'>;
 
 /** What a script does, in the words of its name. */
 const verbs: Readonly<Record<Script['role'], string>> = {
@@ -20,6 +20,7 @@ const verbs: Readonly<Record<Script['role'], string>> = {
   'client-join': 'join-client',
   clients: 'start-clients',
   verify: 'verify',
+  're-add': 're-add',
   snapshot: 'snapshot',
   rehearse: 'rehearse',
   'install-timer': 'install-timer',
@@ -39,7 +40,7 @@ const folders: Readonly<Record<Script['when'], string>> = {
  * about.
  */
 function nameOf({ role, host, subject }: Named): string {
-  const about = subject === host ? '' : `-${subject}`;
+  const about = subject === host && role !== 're-add' ? '' : `-${subject}`;
   return `${verbs[role]}${about}-on-${host}`;
 }
 
@@ -50,13 +51,15 @@ function nameOf({ role, host, subject }: Named): string {
  */
 export function assignScriptPaths(scripts: readonly Named[]): readonly string[] {
   const total = new Map<string, number>();
-  for (const { when } of scripts) total.set(when, (total.get(when) ?? 0) + 1);
+  for (const { when, order } of scripts) {
+ if (order !== null) total.set(when, (total.get(when) ?? 0) + 1);
+}
   const used = new Map<string, number>();
   return scripts.map((script) => {
     const number = (used.get(script.when) ?? 0) + 1;
     used.set(script.when, number);
     const width = Math.max(2, String(total.get(script.when)).length);
-    const numbered = script.when === 'always' || script.when === 'if-needed';
+    const numbered = script.order !== null;
     const prefix = numbered ? `${String(number).padStart(width, '0')}-` : '';
     return `${folders[script.when]}${prefix}${nameOf(script)}.sh`;
   });

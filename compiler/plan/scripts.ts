@@ -1,7 +1,8 @@
 // Hosts + how they come back -> the scripts of a plan, in the order of execution.
 
 import type { Host } from '../cluster/hosts.ts';
-import type { Plan, Role, Script } from './ir.ts';
+import type { Inventory } from '../inventory/schema.ts';
+import type { Role, Script } from './ir.ts';
 import { assignScriptPaths } from './names.ts';
 
 /** A script whose place in the order is not known yet. */
@@ -12,15 +13,15 @@ type Unplaced = Pick<Script, 'role' | 'when'> & { readonly subject: Host; readon
  * removed, and removed before they join. Last come the scripts outside the recovery.
  */
 export function planScripts(
-  hosts: readonly Host[],
+  { hosts, orchestrator, recovery: { rejoin } }: Inventory,
   chosen: Host,
-  rejoin: Plan['recovery']['rejoin'],
 ): readonly Script[] {
   const others = hosts.filter((host) => host !== chosen);
   const servers = others.filter(({ mode }) => mode === 'server');
   const clients = others.filter(({ mode }) => mode === 'client');
   const guide = rejoin === 'guide';
-  const total = chosen.state === 'replaced';
+  const swarm = orchestrator === 'swarm';
+  const newSwarm = swarm && chosen.state === 'replaced';
   const here = (role: Role): Unplaced => ({ role, subject: chosen, host: chosen, when: 'always' });
   const recovery: readonly Unplaced[] = [
     ...(['prepare', 'restore', 'rewrite', 'start'] as const).map(here),
@@ -33,7 +34,7 @@ export function planScripts(
     ...servers
       .filter(mayReturn)
       .map((host) => own('join', host, isRemoved(host, guide) ? 'always' : 'if-needed')),
-    ...clients.filter(mayReturn).flatMap((host) => clientScripts(host, chosen, total)),
+    ...clients.filter(mayReturn).flatMap((host) => clientScripts(host, chosen, newSwarm)),
     ...(clients.some(hasDisk) ? [here('clients')] : []),
     here('verify'),
   ];
@@ -46,6 +47,9 @@ export function planScripts(
         ),
       ),
     ...[chosen, ...others.filter(mayReturn)].map((host) => own('undo', host, 'undo')),
+    ...hosts.filter(mayReturn).map((host) => ({ ...own('re-add', host, 'if-needed'), host: chosen })),
+    // Phase 1 may find that it has to create a Swarm although the inventory does not say so.
+    ...(swarm && !newSwarm ? clients.filter(hasDisk) : []).map((host) => own('client-swarm', host, 'if-needed')),
   ];
   return placed(recovery, asides);
 }
@@ -54,10 +58,10 @@ function own(role: Role, host: Host, when: Script['when']): Unplaced {
   return { role, subject: host, host, when };
 }
 
-function clientScripts(host: Host, chosen: Host, total: boolean): readonly Unplaced[] {
+function clientScripts(host: Host, chosen: Host, newSwarm: boolean): readonly Unplaced[] {
   const when = host.state === 'replaced' ? 'always' : 'if-needed';
   return [
-    ...(total && hasDisk(host) ? [own('client-swarm', host, 'always')] : []),
+    ...(newSwarm && hasDisk(host) ? [own('client-swarm', host, 'always')] : []),
     own('client-clear', host, when),
     { ...own('client-join', host, when), host: chosen },
   ];
@@ -79,8 +83,10 @@ function isRemoved(host: Host, guide: boolean): boolean {
 
 function placed(recovery: readonly Unplaced[], asides: readonly Unplaced[]): readonly Script[] {
   const all = [...recovery, ...asides];
+  const getOrder = (index: number) => (index < recovery.length ? index + 1 : null);
   const paths = assignScriptPaths(
-    all.map(({ role, when, host, subject }) => ({
+    all.map(({ role, when, host, subject }, index) => ({
+      order: getOrder(index),
       role,
       when,
       host: host.id,
@@ -89,7 +95,7 @@ function placed(recovery: readonly Unplaced[], asides: readonly Unplaced[]): rea
   );
   const scripts = all.map(({ role, when, host, subject }, index) => ({
     path: paths[index] ?? '',
-    order: index < recovery.length ? index + 1 : null,
+    order: getOrder(index),
     role,
     host,
     subject,
@@ -129,9 +135,11 @@ function nextWords({ path, host }: { readonly path: string; readonly host: Host 
 }
 
 const lastWords: Partial<Readonly<Record<Role, string>>> = {
-  verify: 'nothing. Save a snapshot now (before/), and keep plan-recovery/ until you are sure',
-  snapshot: 'keep a copy of the snapshot on a machine that is no host of this cluster',
+  verify: 'take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data',
+  're-add': 'resume writes, and run bash recover.sh to verify again',
+  'client-swarm': 'run bash recover.sh on the recovery host',
+  snapshot: 'keep a copy of the backup outside this cluster',
   rehearse: 'nothing',
-  'install-timer': 'the same on every other server host; systemctl list-timers shows when they run',
-  undo: 'the service stays at 0. Start it only with every other host of the old cluster, or begin again',
+  'install-timer': 'do the same on every other server; systemctl list-timers shows the schedule',
+  undo: 'start the old cluster, or start a new recovery with bash recover.sh',
 };

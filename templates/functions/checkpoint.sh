@@ -75,7 +75,7 @@ require_previous_phase() {
 require_no_rival_recovery() {
   local host
   for host in ${CHECKPOINT[survivors]}; do
-    if ! poll_until "${DEADLINE_SWARM}" "${host}, which was running in phase 1" 'running|held' probe_survivor "${host}"; then
+    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" 'running|held' probe_survivor "${host}"; then
       die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
         "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi

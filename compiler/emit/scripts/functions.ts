@@ -1,44 +1,64 @@
-// Bash text -> the functions that it reaches, directly or through others, found by name.
+// Finds the functions in bash source, and those that a piece of bash reaches.
 
-/** A function with the comment above it. */
-export interface BashFunction {
-  readonly name: string;
-  readonly text: string;
-  /** The names that it may call. */
+import { forEachChild, parse, type SyntaxNode } from 'unbash';
+
+/** What a piece of bash depends on. */
+export interface References {
+  /** Unquoted command names and arguments: a function is called, or passed on, by its bare name. */
   readonly words: ReadonlySet<string>;
+  /** Upper-case variables. */
+  readonly variables: ReadonlySet<string>;
 }
 
-/** The functions of a file of bash, in its order. */
-export function readFunctions(text: string): readonly BashFunction[] {
-  const found = text.matchAll(/(?:^#.*\n)*^([a-z_]+)\(\) (?:\{.*\}$|[{(][\s\S]*?\n[})].*$)/gmu);
-  return [...found].map(([code, name = '']) => ({ name, text: code, words: wordsOf(code) }));
+export interface BashFunction extends References {
+  readonly name: string;
+  /** The definition, with the comment above it. */
+  readonly text: string;
 }
 
-/** Those of the functions that the text reaches, in their order. */
-export function functionsIn(all: readonly BashFunction[], text: string): readonly BashFunction[] {
-  const reached = new Set<BashFunction>();
-  const follow = (words: ReadonlySet<string>) => {
-    for (const each of all) {
-      if (!words.has(each.name) || reached.has(each)) continue;
-      reached.add(each);
-      follow(each.words);
+/** The top-level functions of a bash file, in order. */
+export function parseFunctions(source: string): readonly BashFunction[] {
+  const functions: BashFunction[] = [];
+  let previousEnd = 0;
+  const visit = (node: SyntaxNode) => {
+    if (node.type !== 'Function') {
+      forEachChild(node, visit);
+      return;
     }
+    const [comment = ''] = /(?<=^|\n)(?:#.*\n)*$/u.exec(source.slice(previousEnd, node.pos)) ?? [];
+    previousEnd = `${source}\n`.indexOf('\n', node.end);
+    const code = source.slice(node.pos, previousEnd);
+    functions.push({ name: node.name.value, text: comment + code, ...collectReferences(node, code) });
   };
-  follow(wordsOf(text));
-  return all.filter((each) => reached.has(each));
+  visit(parse(source));
+  return functions;
 }
 
-/** The names of the functions that the text calls itself, with a space between them. */
-export function callsIn(all: readonly BashFunction[], text: string): string {
-  const words = wordsOf(text);
-  return all.flatMap(({ name }) => (words.has(name) ? name : [])).join(' ');
+export function findReferences(source: string): References {
+  return collectReferences(parse(source), source);
 }
 
-/** The words of bash outside of comments and quoted text, in which a word is no call. */
-function wordsOf(text: string): ReadonlySet<string> {
-  const code = text
-    .replace(/^\s*#.*$/gmu, '')
-    .replace(/'[^']*'/gu, "''")
-    .replace(/"[^"\n]*"/gu, (quoted) => (quoted.includes('$(') ? quoted : '""'));
-  return new Set(code.match(/[a-z_]+/gu));
+function collectReferences(root: SyntaxNode, code: string): References {
+  const words = new Set<string>();
+  const visit = (node: SyntaxNode) => {
+    if (node.type === 'Word') words.add(node.text);
+    forEachChild(node, visit);
+  };
+  visit(root);
+  // Scripts always write ${NAME}, except in arithmetic.
+  const expansions = code.replace(/^\s*#.*$/gmu, '').match(/\$\{[#!]?\w+|\(\(.*\)\)/gu) ?? [];
+  return { words, variables: new Set(expansions.join(' ').match(/\b[A-Z][A-Z0-9_]*\b/gu)) };
+}
+
+/** The functions of a library that these words reach, directly or indirectly, in library order. */
+export function selectFunctions(
+  library: readonly BashFunction[],
+  words: Iterable<string>,
+): readonly BashFunction[] {
+  const byName = new Map(library.map((each) => [each.name, each]));
+  const reached = new Set(words);
+  for (const word of reached) {
+    for (const called of byName.get(word)?.words ?? []) reached.add(called);
+  }
+  return library.filter(({ name }) => reached.has(name));
 }

@@ -1,49 +1,46 @@
-// Plan -> recover.sh: one command for each log-in.
+// Emits recover.sh, the one command that an operator runs on each host.
 
-import type { Host } from '../../cluster/hosts.ts';
-import type { Plan } from '../../plan/ir.ts';
+import type { Plan, Script } from '../../plan/ir.ts';
 import { render } from '../render.ts';
 import type { Templates } from '../templates.ts';
-import { functionsIn } from './functions.ts';
+import { getOptionLines, getOptionSyntax } from './header.ts';
+import { renderStandalone } from './link.ts';
 import type { EmittedFile } from './script.ts';
 import { createViewBuilder } from './view.ts';
 
-/** recover.sh of a plan. The same plan gives the same bytes. */
 export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
-  const { viewOf, constantsOf } = createViewBuilder(plan);
-  const [first] = plan.scripts;
-  if (first === undefined) throw new Error('a plan without scripts');
-  const removals = new Map(
-    plan.scripts
-      .filter(({ role, when }) => role === 'remove' && when === 'if-needed')
-      .map(({ subject, path }) => [subject, path]),
-  );
-  const addresses = new Map(plan.cluster.hosts.map((host) => [host.id, host.addresses[0]]));
+  const { viewOf } = createViewBuilder(plan);
+  const scripts = listRecoveryScripts(plan).map((script) => ({
+    ...script,
+    text: render(templates.scripts[script.role], viewOf(script)),
+  }));
+  const optionLines = scripts.flatMap(({ text }) => getOptionLines(text));
   const view = {
-    ...viewOf(first),
     name: plan.name,
-    start: render(templates.start, viewOf(first)).trimEnd(),
-    hosts: plan.cluster.hosts.map(whichHost),
-    scripts: plan.scripts
-      .filter(({ when }) => when === 'always')
-      .map((script) => {
-        const options = constantsOf(script).find(({ name }) => name === 'OPTIONS')?.text ?? '';
-        const removal = removals.get(script.host) ?? '-';
-        return [script.path, script.host, addresses.get(script.host), removal, options]
-          .join(' ')
-          .trim();
-      }),
-    functions: '',
+    optionLines: [...new Map(optionLines.map((line) => [line.split(/ +/u)[1], line])).values()],
+    scripts: scripts.map(({ path, role, host, subject, when, text }) =>
+      [path, role, host, subject, when, ...getOptionSyntax(text).keys()].join(' '),
+    ),
   };
-  const functions = functionsIn(templates.functions, render(templates.recover, view));
-  const text = render(templates.recover, {
-    ...view,
-    functions: functions.map((each) => each.text).join('\n\n'),
-  });
+  return toFile(renderStandalone(plan, templates, templates.recover, { view }));
+}
+
+/** The recover.sh at the top of a pre-incident bundle, which picks a recovery host. Any of its plans will do. */
+export function emitTopLevelRecover(plan: Plan, templates: Templates): EmittedFile {
+  const optionLines = getOptionLines(emitRecover(plan, templates).text).filter(
+    (line) => !line.includes('--recovery-host'),
+  );
+  return toFile(renderStandalone(plan, templates, templates.recoverAny, { view: { optionLines } }));
+}
+
+function toFile(text: string): EmittedFile {
   return { path: 'recover.sh', mode: 0o755, text };
 }
 
-/** `HOST KEY...`, by which find_host knows a machine: its machine id, or else its addresses. */
-export function whichHost({ id, machineId, addresses }: Host): string {
-  return [id, ...(machineId === null ? addresses : [machineId])].join(' ');
+/** In order of execution. If the Swarm turns out to be new, client hosts enter it before they are started. */
+function listRecoveryScripts({ scripts }: Plan): readonly Script[] {
+  const unplanned = scripts.filter(({ role, order }) => role === 'client-swarm' && order === null);
+  return scripts
+    .filter(({ order }) => order !== null)
+    .flatMap((script) => (script.role === 'clients' ? [...unplanned, script] : [script]));
 }

@@ -1,171 +1,87 @@
-// Plan -> the values that the templates and functions of its scripts read.
+// The values that script templates read.
 
 import type { Host } from '../../cluster/hosts.ts';
-import { apiTls, apiUrl, clientUrl, peerUrl, runName, swarmAddress } from '../../plan/addresses.ts';
+import { apiUrl, clientUrl, peerUrl, runName } from '../../plan/addresses.ts';
 import type { Plan, Role, Script } from '../../plan/ir.ts';
 import { hasDisk } from '../../plan/scripts.ts';
+import { backupView } from './backup-view.ts';
 
-/** A constant of a script: a text, or a list with one value on a line. */
-interface Constant {
-  readonly name: string;
-  readonly text: string;
-  readonly list: boolean;
-  readonly items: readonly string[];
+export type ScriptView = ReturnType<ReturnType<typeof createViewBuilder>['viewOf']>;
+type HostView = ReturnType<typeof buildHostView>;
+
+const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin';
+
+/** What all scripts of a plan share is computed once: a large cluster has thousands. */
+export function createViewBuilder(plan: Plan) {
+  const hosts = new Map(plan.cluster.hosts.map((host) => [host.id, buildHostView(plan, host)]));
+  const getHost = (id: string) => hosts.get(id) as HostView;
+  const paths = new Map(plan.scripts.map(({ role, subject, path }) => [`${role} ${subject}`, path]));
+  const getPath = (role: Role, subject: string) => paths.get(`${role} ${subject}`) ?? '';
+  const predecessors = findPredecessors(plan);
+  const planView = buildPlanView(plan, [...hosts.values()], getHost(plan.recovery.host));
+  return {
+    planView,
+    viewOf: ({ path, when, host, subject }: Script) => ({
+      ...planView,
+      script: path,
+      after: predecessors.get(path) ?? '',
+      prepare: getPath('prepare', plan.recovery.host),
+      undo: getPath('undo', host),
+      removal: getPath('remove', subject),
+      join: getPath('join', subject) || getPath('client-clear', subject),
+      saving: getPath('snapshot', subject),
+      ifNeeded: when === 'if-needed',
+      isRecoveryHost: host === plan.recovery.host,
+      host: getHost(host),
+      subject: getHost(subject),
+      clientSubject: getHost(subject).mode === 'client',
+    }),
+  };
 }
 
-/** The options that only some scripts take, besides `--apply`, `--incident` and `--help`. */
-const options: Partial<Readonly<Record<Role, string>>> = {
-  prepare: '--fenced',
-  undo: '--drop-writes-since-restore',
-  'install-timer': '--remove',
-  reattach: '--swarm-token-file',
-  remove: '--also --release --connect-as',
-  join: '--swarm-token-file',
-  'client-swarm': '--swarm-token-file',
-  'client-clear': '--swarm-token-file',
-};
-
-const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
-
-/** What is the same in all scripts of a plan is made once: a large cluster has thousands. */
-export function createViewBuilder(plan: Plan) {
+function buildPlanView(plan: Plan, hosts: readonly HostView[], recoveryHost: HostView) {
   const { cluster, recovery, quorum } = plan;
-  const hosts = new Map(cluster.hosts.map((host) => [host.id, hostView(plan, host)]));
-  const hostOf = (id: string) => hosts.get(id) as HostView;
-  const paths = new Map(
-    plan.scripts.map(({ role, subject, path }) => [`${role} ${subject}`, path]),
-  );
-  const pathOf = (role: Role, subject: string) => paths.get(`${role} ${subject}`) ?? '';
-  const earlier = scriptsBefore(plan);
-
-  const chosen = hostOf(recovery.host);
-  const all = [...hosts.values()];
-  const others = all.filter(({ id, mode }) => mode === 'server' && id !== chosen.id);
-  const clients = all.filter(({ mode }) => mode === 'client');
-  const expected = [...others, ...clients].filter(({ state }) => state !== 'gone');
-  const total = chosen.state === 'replaced';
-  const { snapshot, owner } = recovery;
-  const shared = {
+  const { source, path, sha256 } = recovery.snapshot;
+  const others = hosts.filter((host) => host.mode === 'server' && host !== recoveryHost);
+  const clients = hosts.filter(({ mode }) => mode === 'client');
+  const swarm = cluster.orchestrator === 'swarm';
+  const totalLoss = recoveryHost.state === 'replaced';
+  const usesLocalData = !totalLoss && (source === 'freshest' || source === 'salvage');
+  return {
+    ...backupView(plan),
     plan: runName(plan),
     cluster: cluster.name,
+    swarm,
+    systemd: !swarm,
     before: cluster.before,
-    hours: getTimerHours(cluster.before),
-    recovery: chosen,
-    servers: [chosen, ...others],
+    recovery: recoveryHost,
+    servers: [recoveryHost, ...others],
     others,
     returning: recovery.rejoin === 'guide' ? [] : others.filter(hasDisk),
     clients: clients.filter(hasDisk),
-    expected: expected.map(({ id }) => id),
-    services: all.map(({ service }) => service),
-    otherServices: others.map(({ service }) => service),
     removed: plan.scripts
       .filter(({ role, when }) => role === 'remove' && when === 'always')
       .map(({ subject }) => subject),
-    restarts: [...others.filter(({ state }) => state !== 'gone'), chosen],
-    rolling: recovery.restart === 'rolling',
-    together: recovery.restart === 'all-at-once' && [...expected, chosen],
-    total,
-    newSwarm: total || cluster.stackFile !== null,
-    swarmAdvice:
-      cluster.stackFile === null
-        ? 'see docker info; if the Swarm cannot be repaired, name its stack file in the inventory (swarm.stackFile)'
-        : `a new Swarm from ${cluster.stackFile} keeps the data: docker swarm leave --force, then run this again`,
-    stack: cluster.stack,
-    stackFile: cluster.stackFile,
-    salvages: !total && /^(?:freshest|salvage)$/u.test(snapshot.source),
-    snapshot: { path: snapshot.path, sha256: snapshot.sha256 ?? '' },
-    raw: snapshot.source === 'raw',
+    restart: recovery.restart,
+    restartsTogether: recovery.restart === 'all-at-once',
+    snapshot: { source: usesLocalData ? 'local' : 'backup', path: path ?? '', sha256: sha256 ?? '' },
     revisionBump: recovery.revisionBump,
     rewrites: recovery.rewriteMembership === 'loopback',
-    tokenWindow: total && !survives(cluster.hosts) ? 0 : recovery.tokenWindow,
-    // Whether another person can recover another survivor in the same minute.
-    rivals: others.some(({ state }) => state === null || state === 'alive'),
-    // Whether only phase 1 can tell that nothing holds an old login: client hosts may run anywhere.
-    mayOutlive: !total && clients.length === 0 && recovery.tokenWindow > 0,
-    owner: owner === 'reference' ? owner : `${owner.user}:${owner.group}`,
-    deadlines: recovery.deadlines,
+    tokenWindow: totalLoss && !hosts.some(mayBeRunning) ? 0 : recovery.tokenWindow,
+    // Phase 1 can tell that no old auth token is left only if no client host may be running a database.
+    maySkipTokenWindow: swarm && !totalLoss && clients.length === 0 && recovery.tokenWindow > 0,
     quorum,
     hasTools: plan.tools !== undefined,
     dockerHost: `unix://${cluster.dockerSocket}`,
     searchPath: [recovery.toolsDirectory ?? [], systemPath].flat().join(':'),
   };
-  const insteadOf = (id: string) => ({
-    removal: pathOf('remove', id),
-    join: pathOf('join', id) || pathOf('client-clear', id),
-    saving: pathOf('snapshot', id),
-  });
-  return {
-    viewOf: (script: Script) => ({
-      ...shared,
-      ...insteadOf(script.subject),
-      script: script.path,
-      ifNeeded: script.when === 'if-needed',
-      after: earlier.get(script.path) ?? '',
-      isRecoveryHost: script.host === chosen.id,
-      host: hostOf(script.host),
-      subject: hostOf(script.subject),
-      clientSubject: hostOf(script.subject).mode === 'client',
-    }),
-
-    /** The constants that functions read, in their order. A script has those that it uses. */
-    constantsOf(script: Script): readonly Constant[] {
-      const text = (name: string, value: string) => ({ name, text: value, list: false, items: [] });
-      const list = (name: string, items: readonly string[]) => ({
-        name,
-        text: '',
-        list: true,
-        items,
-      });
-      const host = hostOf(script.host);
-      const { removal, join } = insteadOf(script.host);
-      return [
-        text('PLAN', shared.plan),
-        text('DATA', host.data),
-        text('HOST', host.id),
-        text('SERVICE', host.service),
-        text('FIRST', pathOf('prepare', chosen.id)),
-        text('START', pathOf('start', chosen.id)),
-        text('AFTER', earlier.get(script.path) ?? ''),
-        text('NEXT', script.next),
-        text(
-          'INSTEAD',
-          host === chosen
-            ? `run ${pathOf('prepare', chosen.id)} first`
-            : `run ${removal} on ${chosen.id}, then ${join} here`,
-        ),
-        // Server hosts by each of their addresses: HOST API ETCD_CLIENT ETCD_PEER.
-        list('OWN', host.lines),
-        list(
-          'OTHERS',
-          [chosen, ...others].filter(({ id }) => id !== host.id).flatMap(({ lines }) => lines),
-        ),
-        list('API_TLS', apiTls(cluster.api)),
-        text('OPTIONS', options[script.role] ?? ''),
-        // As sha256sum prints them.
-        list(
-          'TOOLS',
-          (plan.tools ?? []).map((tool) => `${tool.sha256}  ${tool.architecture}/${tool.name}`),
-        ),
-      ];
-    },
-  };
 }
 
-/** When timers run, as two digits: the rehearsal comes an hour after the snapshot that it takes. */
-export function getTimerHours({ hour }: Plan['cluster']['before']) {
-  const digits = (value: number) => String(value % 24).padStart(2, '0');
-  return { snapshot: digits(hour), rehearse: digits(hour + 1) };
+function mayBeRunning({ state }: HostView): boolean {
+  return state === null || state === 'alive' || state === 'lost';
 }
 
-/** Whether a database or a client host may have run since before the restore, with its old login. */
-function survives(hosts: readonly Host[]): boolean {
-  return hosts.some(({ state }) => state === null || state === 'alive' || state === 'lost');
-}
-
-type HostView = ReturnType<typeof hostView>;
-
-function hostView({ cluster: { api } }: Plan, host: Host) {
-  const at = (address: string): Host => ({ ...host, addresses: [address] });
+function buildHostView({ cluster: { api } }: Plan, host: Host) {
   return {
     id: host.id,
     address: host.addresses[0],
@@ -174,31 +90,20 @@ function hostView({ cluster: { api } }: Plan, host: Host) {
     state: host.state,
     mode: host.mode,
     machineId: host.machineId,
-    ports: { api: String(host.ports.api) },
-    allPorts: Object.values(host.ports).join(' '),
     api: apiUrl(api, host),
     client: clientUrl(host),
     peer: peerUrl(host),
-    member: `${host.id}=${peerUrl(host)}`,
-    // etcd listens on no names.
-    listen: host.addresses.every((address) => /^[0-9.]+$|:/u.test(address))
-      ? host.addresses.map((address) => clientUrl(at(address))).join(',')
-      : `https://0.0.0.0:${host.ports.etcdClient}`,
-    swarm: swarmAddress(host),
-    lines: host.addresses.map((address) =>
-      [host.id, apiUrl(api, at(address)), clientUrl(at(address)), peerUrl(at(address))].join(' '),
-    ),
   };
 }
 
-/** By the path of each script, the expected one that comes before it. */
-function scriptsBefore({ scripts }: Plan): ReadonlyMap<string, string> {
-  const before = new Map<string, string>();
+/** For the path of each recovery script, that of the expected script before it. */
+function findPredecessors({ scripts }: Plan): ReadonlyMap<string, string> {
+  const predecessors = new Map<string, string>();
   let last = '';
   for (const { path, order, when } of scripts) {
     if (order === null) break;
-    before.set(path, last);
+    predecessors.set(path, last);
     if (when === 'always') last = path;
   }
-  return before;
+  return predecessors;
 }

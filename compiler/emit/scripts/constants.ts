@@ -1,0 +1,98 @@
+// The constants that bash functions read. A script declares only those that it uses.
+
+import type { Host } from '../../cluster/hosts.ts';
+import { apiTls, apiUrl, clientUrl, peerUrl, runName, swarmAddress } from '../../plan/addresses.ts';
+import type { Plan, Script } from '../../plan/ir.ts';
+import { sh } from '../templates.ts';
+import type { ScriptView } from './view.ts';
+
+/** A string, an array or an associative array. */
+type Value = string | readonly string[] | ReadonlyMap<string, string>;
+export type Constants = Readonly<Record<string, Value>>;
+
+/** Enough to save, restore or defragment etcd's 8 GiB quota at 2.5 MB/s. */
+const transferSeconds = 3600;
+
+/** The constants that are the same on every host. */
+export function getPlanConstants(plan: Plan): Constants {
+  const { cluster, recovery } = plan;
+  const { hosts, api } = cluster;
+  const servers = hosts.filter(({ mode }) => mode === 'server');
+  const recoveryHost = hosts.find(({ id }) => id === recovery.host) as Host;
+  const mapHosts = (among: readonly Host[], getValue: (host: Host) => string) =>
+    new Map(among.map((host) => [host.id, getValue(host)]));
+  const deadlines = Object.entries({ ...recovery.deadlines, transfer: transferSeconds });
+  const { owner } = recovery;
+  return {
+    CLUSTER: cluster.name,
+    PLAN: runName(plan),
+    RECOVERY_HOST: recoveryHost.id,
+    RECOVERY_API: apiUrl(api, recoveryHost),
+    RECOVERY_ETCD: clientUrl(recoveryHost),
+    RECOVERY_SWARM: swarmAddress(recoveryHost),
+    LOOPBACK_ETCD: 'https://127.0.0.1:32379',
+    STACK: cluster.stack,
+    STACK_FILE: cluster.stackFile ?? '',
+    CONFIG_FILE: cluster.systemd.configFile,
+    OWNER: owner === 'reference' ? owner : `${owner.user}:${owner.group}`,
+    ...Object.fromEntries(
+      deadlines.map(([name, seconds]) => [`DEADLINE_${name.toUpperCase()}`, String(seconds)]),
+    ),
+    API_TLS: apiTls(api),
+    HOSTS: hosts.map(({ id }) => id),
+    SERVERS: servers.map(({ id }) => id),
+    CLIENTS: hosts.filter(({ mode }) => mode === 'client').map(({ id }) => id),
+    ADDRESSES_OF: mapHosts(hosts, ({ addresses }) => addresses.join(' ')),
+    API_URL_OF: mapHosts(hosts, (host) => apiUrl(api, host)),
+    CLIENT_URL_OF: mapHosts(servers, clientUrl),
+    PEER_URL_OF: mapHosts(servers, peerUrl),
+    SERVICE_OF: mapHosts(hosts, ({ service }) => service),
+    DATA_DIR_OF: mapHosts(hosts, ({ dataDirectory }) => dataDirectory),
+    MACHINE_ID_OF: mapHosts(hosts, ({ machineId }) => machineId ?? ''),
+    // In the format of sha256sum.
+    BUNDLED_TOOLS: (plan.tools ?? []).map(
+      ({ sha256, architecture, name }) => `${sha256}  ${architecture}/${name}`,
+    ),
+  };
+}
+
+export function getScriptConstants(script: Script, view: ScriptView): Constants {
+  const { host, subject, recovery } = view;
+  return {
+    HOST: host.id,
+    ADDRESS: host.address,
+    MACHINE_ID: host.machineId ?? '',
+    DATA_DIR: host.data,
+    SERVICE: host.service,
+    API_URL: host.api,
+    CLIENT_URL: host.client,
+    PEER_URL: host.peer,
+    OTHER_SERVERS: view.servers.map(({ id }) => id).filter((id) => id !== host.id),
+    PREPARE_SCRIPT: view.prepare,
+    PREVIOUS_SCRIPT: view.after,
+    UNDO_SCRIPT: view.undo,
+    NEXT: script.next,
+    REJOIN_ADVICE:
+      subject.id === recovery.id || script.role === 'remove'
+        ? `restore the credentials of ${host.id} from a backup archive`
+        : `run on ${recovery.id}: bash recover.sh --gone ${subject.id}; then on ${subject.id}: bash recover.sh`,
+  };
+}
+
+/** The bash declarations of the constants that are used. */
+export function declareConstants(constants: Constants, used: ReadonlySet<string>): string {
+  return Object.entries(constants)
+    .filter(([name]) => used.has(name))
+    .map(([name, value]) => declareConstant(name, value))
+    .join('\n');
+}
+
+function declareConstant(name: string, value: Value): string {
+  if (typeof value === 'string') return `readonly ${name}=${sh(value)}`;
+  const [flag, items] =
+    'size' in value
+      ? ['-A', [...value].map(([key, item]) => `[${sh(key)}]=${sh(item)}`)]
+      : ['-a', value.map(sh)];
+  const oneLine = `readonly ${flag} ${name}=(${items.join(' ')})`;
+  return oneLine.length <= 120 ? oneLine : `readonly ${flag} ${name}=(\n  ${items.join('\n  ')}\n)`;
+}

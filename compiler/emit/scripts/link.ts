@@ -1,0 +1,70 @@
+// Works out which library functions and constants a template needs, so that its script stands alone.
+
+import type { Plan } from '../../plan/ir.ts';
+import { memoize } from '../../util/memoize.ts';
+import { render } from '../render.ts';
+import type { Templates } from '../templates.ts';
+import { type Constants, declareConstants, getPlanConstants } from './constants.ts';
+import { findReferences, parseFunctions, selectFunctions } from './functions.ts';
+import { getOptionSyntax } from './header.ts';
+import { createViewBuilder } from './view.ts';
+
+interface Dependencies {
+  /** The text of the library functions. */
+  readonly functions: string;
+  readonly variables: ReadonlySet<string>;
+}
+
+/** By library and source. The thousands of scripts in a large bundle have only a few shapes. */
+const resolverFor = memoize((librarySource) => {
+  const library = parseFunctions(librarySource);
+  return memoize((source): Dependencies => {
+    const own = new Set(parseFunctions(source).map(({ name }) => name));
+    const references = findReferences(source);
+    const reached = selectFunctions(
+      library.filter(({ name }) => !own.has(name)),
+      references.words,
+    );
+    return {
+      functions: reached.map(({ text }) => text).join('\n\n'),
+      variables: new Set([references, ...reached].flatMap(({ variables }) => [...variables])),
+    };
+  });
+});
+
+/** Replaces every text in a view, so that no inventory value can affect which functions a script gets. */
+const maskValues: ProxyHandler<object> = {
+  get(target, key) {
+    const value: unknown = Reflect.get(target, key);
+    if (typeof value === 'object' && value !== null) return new Proxy(value, maskValues);
+    return typeof value === 'string' && value !== '' ? 'value' : value;
+  },
+};
+
+/** The dependencies of a template, in the branches that this view selects, and of any bash that follows it. */
+export function resolveDependencies(library: string, template: string, view: object, suffix = '') {
+  return resolverFor(library)(render(template, new Proxy(view, maskValues)) + suffix);
+}
+
+/**
+ * Renders a script that has no runtime and runs on any host, such as recover.sh. The template places
+ * `{{start}}`, `{{constants}}` and `{{functions}}`, and declares its options in its header.
+ */
+export function renderStandalone(
+  plan: Plan,
+  templates: Templates,
+  template: string,
+  extra: { readonly view?: object; readonly constants?: Constants; readonly library?: string } = {},
+): string {
+  const { planView } = createViewBuilder(plan);
+  const start = render(templates.start, planView).trimEnd();
+  const view = { ...planView, ...extra.view, start, constants: '', functions: '' };
+  const library = `${extra.library ?? ''}\n${templates.library[plan.cluster.orchestrator]}`;
+  const { functions, variables } = resolveDependencies(library, template, view);
+  const constants = {
+    ...getPlanConstants(plan),
+    OPTION_SYNTAX: getOptionSyntax(render(template, view)),
+    ...extra.constants,
+  };
+  return render(template, { ...view, functions, constants: declareConstants(constants, variables) });
+}
