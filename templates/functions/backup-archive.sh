@@ -95,7 +95,7 @@ get_snapshot_facts() {
   size=$(stat -L -c %s -- "${file}") || return
   # The cluster's join token starts with the fingerprint of its CA.
   token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
-  timeout 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
+  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
     | jq --argjson size "${size}" --arg ca "${token:7:64}" \
       '{revision, keys: .totalKey, storageVersion: (.version // "3.5"), $size, raw: ($size % 512 == 0), $ca}'
 }

@@ -10,8 +10,10 @@ export function backupView({ cluster: { before, api } }: Plan) {
   return {
     backup: {
       period: hourly ? 'hour' : 'day',
-      offHost: before.rsync !== null || before.rclone !== null,
-      rsync: before.rsync === null ? null : toRsyncDirectory(before.rsync),
+      offHost: [before.rsync, before.rclone].filter((target) => target !== null).join(' and '),
+      rsync: before.rsync === null ? '' : toRsyncDirectory(before.rsync),
+      rclone: before.rclone ?? '',
+      proxy: before.proxy ?? '',
       files: [...new Set([...apiFiles, ...before.files])],
       calendar: { snapshot: `*-*-* ${backupHour}:00`, rehearse: `Sun *-*-* ${rehearsalHour}:30` },
       cron: { snapshot: `20 ${backupHour} * * *`, rehearse: `50 ${rehearsalHour} * * 0` },

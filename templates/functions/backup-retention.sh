@@ -1,0 +1,31 @@
+# Removes the oldest backups beyond a number, or beyond a percentage of their disk. The newest one and the newest
+# complete one always stay, and so does every file that these scripts did not name.
+prune_backups() {
+  local keep="$1" share="$2"
+  local directory="${BACKUP_FILE%/*}/" count=0 used=0
+  local files file disk_size size newest_complete
+  newest_complete=$(get_newest_complete_archive)
+  disk_size=$(df -k --output=size "${directory}" | tail -n 1)
+  files=$(
+    list_archives
+    find "${directory}" -maxdepth 1 -name '2???????T??????Z.db' | sort -r # from earlier releases
+  )
+  while IFS= read -r file; do
+    size=$(du -k -- "${file}" | cut -f 1)
+    count=$((count + 1)) used=$((used + size))
+    if is_one_of "${file}" "${BACKUP_FILE}" "${newest_complete}"; then continue; fi
+    if ((count > keep || used * 100 > disk_size * share)); then run rm -- "${file}"; fi
+  done <<<"${files}"
+  run rm -f -- "${directory}"2???????T??????Z.db.part # an earlier release was interrupted
+}
+
+get_newest_complete_archive() {
+  local files file
+  files=$(list_archives)
+  while IFS= read -r file; do
+    if tar -xOf "${file}" --occurrence manifest.json | jq -ne 'input.missing == ""' >/dev/null; then
+      printf '%s\n' "${file}"
+      return
+    fi
+  done <<<"${files}" 2>/dev/null
+}

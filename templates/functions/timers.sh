@@ -1,0 +1,104 @@
+# The systemd timers for backups and rehearsals. Their units and their directory in /usr/local/lib share one name.
+
+require_timer_scripts() {
+  local script
+  for script in "${SELF%/*}/"{snapshot,rehearse}"-on-${HOST}.sh"; do
+    if [[ ! -s "${script}" ]]; then die 78 "${script} is missing" 'copy the whole bundle again'; fi
+  done
+}
+
+# Files are replaced one at a time, so that existing timers keep working if this is interrupted.
+install_timer_scripts() {
+  local directory="/usr/local/lib/$1"
+  local script
+  run mkdir -p -- "${directory}/before"
+  run rm -rf -- "${directory:?}/tools.new"
+  if [[ -n "${BUNDLED_TOOLS_DIR:-}" ]]; then
+    run install -D -t "${directory}/tools.new/${BUNDLED_TOOLS_DIR##*/}" -- "${BUNDLED_TOOLS_DIR}"/*
+    run cp -- "${BUNDLED_TOOLS_DIR}/../../SHA256SUMS" "${directory}/"
+  fi
+  run rm -rf -- "${directory:?}/tools"
+  if [[ -d "${directory}/tools.new" ]]; then run mv -T -- "${directory}/tools.new" "${directory}/tools"; fi
+  for script in {snapshot,rehearse}"-on-${HOST}.sh"; do
+    run write_file "${directory}/before/${script}" <"${SELF%/*}/${script}"
+  done
+  write_job_runner "${directory}/run-job.sh"
+}
+
+# Older releases of systemd cannot restart a oneshot service, so the service retries by itself.
+write_job_runner() {
+  local path="$1"
+  run write_file "${path}" <<'END'
+# Usage: run-job.sh snapshot|rehearse HOST
+directory="${0%/*}/before" job="$1" host="$2"
+for attempt in {1..20}; do
+  if ((attempt > 1)); then sleep "${RETRY_SECONDS:-30}"; fi
+  # A rehearsal gets a fresh backup too: after downtime, its timer may be the first to catch up.
+  bash "${directory}/snapshot-on-${host}.sh" --apply
+  status="$?"
+  # 75 is temporary: etcd is still starting, or another script holds the lock.
+  if ((status != 75)); then break; fi
+done
+if [[ "${job}" == 'rehearse' ]]; then bash "${directory}/rehearse-on-${host}.sh" --apply || exit; fi
+exit "${status}"
+END
+}
+
+enable_timers() {
+  local name="$1" backup_calendar="$2" rehearsal_calendar="$3"
+  run install -m 644 /dev/stdin "/etc/systemd/system/${name}@.service" <<END
+[Unit]
+Description=Control Plane backup job on ${HOST}: %i
+Wants=network-online.target
+After=network-online.target remote-fs.target
+
+[Service]
+Type=oneshot
+ExecStart=/usr/bin/flock /usr/local/lib/${name}/before /bin/bash /usr/local/lib/${name}/run-job.sh %i ${HOST}
+TimeoutStartSec=6h
+Nice=19
+IOSchedulingClass=idle
+END
+  write_timer "${name}" snapshot "${backup_calendar}"
+  write_timer "${name}" rehearse "${rehearsal_calendar}"
+  run systemctl daemon-reload
+  run systemctl enable --now "${name}-snapshot.timer" "${name}-rehearse.timer"
+}
+
+# The random delay keeps the servers from all doing this at once.
+write_timer() {
+  local name="$1" job="$2" calendar="$3"
+  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-${job}.timer" <<END
+[Unit]
+Description=Control Plane backup timer on ${HOST}: ${job}
+
+[Timer]
+Unit=${name}@${job}.service
+OnCalendar=${calendar}
+RandomizedDelaySec=20min
+Persistent=true
+
+[Install]
+WantedBy=timers.target
+END
+}
+
+# Runs the installed copy, which also verifies that it finds its tools.
+take_first_backup() {
+  local script="/usr/local/lib/$1/before/snapshot-on-${HOST}.sh"
+  flock --unlock "${LOCK_FD}"
+  if ! bash "${script}" --apply >&3; then
+    die 1 'the timers are installed, but the first backup failed' "correct the error above, then run: bash ${script} --apply"
+  fi
+}
+
+remove_timers() {
+  local name="$1"
+  local timer
+  for timer in "${name}"-{snapshot,rehearse}.timer; do
+    if [[ -e "/etc/systemd/system/${timer}" ]]; then run systemctl disable --now "${timer}"; fi
+    run rm -f -- "/etc/systemd/system/${timer}" "/var/lib/systemd/timers/stamp-${timer}"
+  done
+  run rm -rf -- "/etc/systemd/system/${name}@.service" "/usr/local/lib/${name:?}"
+  run systemctl daemon-reload
+}
