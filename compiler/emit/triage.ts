@@ -5,8 +5,7 @@ import type { Host } from '../cluster/hosts.ts';
 import { apiTls, apiUrl, clientUrl, peerUrl } from '../plan/addresses.ts';
 import type { Plan } from '../plan/ir.ts';
 import { render } from './render.ts';
-import { functionsIn, readFunctions } from './scripts/functions.ts';
-import { whichHost } from './scripts/recover.ts';
+import { renderStandalone } from './scripts/link.ts';
 import type { EmittedFile } from './scripts/script.ts';
 import { createViewBuilder } from './scripts/view.ts';
 import type { Templates } from './templates.ts';
@@ -23,7 +22,7 @@ export function emitTriage(plan: Plan, templates: Templates): readonly EmittedFi
     snapshotFile: recovery.snapshot.path ?? '',
     start: render(templates.start, shared).trimEnd(),
     apiTls: apiTls(cluster.api),
-    hosts: cluster.hosts.map(whichHost),
+    hosts: cluster.hosts.map(({ id, addresses }) => [id, ...addresses].join(' ')),
     addresses: cluster.hosts.flatMap((host) =>
       host.addresses.map((address) => {
         const at: Host = { ...host, addresses: [address] };
@@ -35,16 +34,7 @@ export function emitTriage(plan: Plan, templates: Templates): readonly EmittedFi
     compare: templates.compare.trimEnd(),
     functions: '',
   };
-  const page = render(templates.triage, view);
-  const own = new Set(readFunctions(page).map(({ name }) => name));
-  const functions = functionsIn(
-    templates.functions.filter(({ name }) => !own.has(name)),
-    page,
-  );
-  const text = render(templates.triage, {
-    ...view,
-    functions: functions.map((each) => each.text).join('\n\n'),
-  });
+  const text = renderStandalone(plan, templates, templates.triage, { view });
   return [
     { path: 'triage.sh', mode: 0o755, text },
     { path: 'before/watch.sh', mode: 0o755, text: render(templates.watch, view) },

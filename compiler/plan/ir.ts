@@ -3,7 +3,14 @@
 import * as z from 'zod';
 import { absolutePath, id, line, resolvedHost, type ValueOf, word } from '../cluster/hosts.ts';
 import { quorumObject, recoveryChosen } from '../cluster/quorum.ts';
-import { apiObject, beforeObject, orchestratorField, recoveryObject, swarmObject, systemdObject } from '../inventory/schema.ts';
+import {
+  apiObject,
+  beforeObject,
+  orchestratorField,
+  recoveryObject,
+  swarmObject,
+  systemdObject,
+} from '../inventory/schema.ts';
 import { bundledTools } from '../tools/tool.ts';
 import { planFormat } from './format.ts';
 

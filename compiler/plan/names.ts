@@ -52,8 +52,8 @@ function nameOf({ role, host, subject }: Named): string {
 export function assignScriptPaths(scripts: readonly Named[]): readonly string[] {
   const total = new Map<string, number>();
   for (const { when, order } of scripts) {
- if (order !== null) total.set(when, (total.get(when) ?? 0) + 1);
-}
+    if (order !== null) total.set(when, (total.get(when) ?? 0) + 1);
+  }
   const used = new Map<string, number>();
   return scripts.map((script) => {
     const number = (used.get(script.when) ?? 0) + 1;

@@ -47,9 +47,13 @@ export function planScripts(
         ),
       ),
     ...[chosen, ...others.filter(mayReturn)].map((host) => own('undo', host, 'undo')),
-    ...hosts.filter(mayReturn).map((host) => ({ ...own('re-add', host, 'if-needed'), host: chosen })),
+    ...hosts
+      .filter(mayReturn)
+      .map((host) => ({ ...own('re-add', host, 'if-needed'), host: chosen })),
     // Phase 1 may find that it has to create a Swarm although the inventory does not say so.
-    ...(swarm && !newSwarm ? clients.filter(hasDisk) : []).map((host) => own('client-swarm', host, 'if-needed')),
+    ...(swarm && !newSwarm ? clients.filter(hasDisk) : []).map((host) =>
+      own('client-swarm', host, 'if-needed'),
+    ),
   ];
   return placed(recovery, asides);
 }
@@ -135,7 +139,8 @@ function nextWords({ path, host }: { readonly path: string; readonly host: Host 
 }
 
 const lastWords: Partial<Readonly<Record<Role, string>>> = {
-  verify: 'take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data',
+  verify:
+    'take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data',
   're-add': 'resume writes, and run bash recover.sh to verify again',
   'client-swarm': 'run bash recover.sh on the recovery host',
   snapshot: 'keep a copy of the backup outside this cluster',

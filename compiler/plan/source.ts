@@ -12,7 +12,8 @@ import type { Plan } from './ir.ts';
  */
 export function reconstructInventory(plan: unknown): string {
   const { cluster, recovery } = asRecord(plan);
-  const { name, notes, orchestrator, systemd, stack, stackFile, dockerSocket, api, before, hosts } = asRecord(cluster);
+  const { name, notes, orchestrator, systemd, stack, stackFile, dockerSocket, api, before, hosts } =
+    asRecord(cluster);
   const { host, chosen, because, revisionBump, toolsDirectory, ...asked } = asRecord(recovery);
   // plan/1 does not state how the recovery host was chosen, only why.
   const named = chosen === undefined ? because === namedBecause : chosen === 'named';

@@ -16,7 +16,7 @@ get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 # Prints the lines of get_members that belong to a server.
 get_members_of() {
   local host="$1"
-  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]:-none}" \
+  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 

@@ -7,7 +7,6 @@ import { hasDisk } from '../../plan/scripts.ts';
 import { toolPath } from '../../tools/tool.ts';
 import type { ScriptSummary } from '../parts.ts';
 import { render } from '../render.ts';
-import { getTimerHours } from '../scripts/view.ts';
 import type { Templates } from '../templates.ts';
 import { code, type Inline, joinSpans, sentence } from './inline.ts';
 
@@ -76,7 +75,7 @@ export function buildRunbookView(plan: Plan, pages: ScriptSummaries) {
     }),
     first,
     salvages,
-    hours: getTimerHours(cluster.before),
+    hours: { snapshot: plan.cluster.before.hour, rehearse: (plan.cluster.before.hour + 1) % 24 },
     folder: `plan-recovery/${runName(plan)}-1/before`,
     oldServices: total
       ? []

@@ -45,7 +45,7 @@ export function getPlanConstants(plan: Plan): Constants {
     ADDRESSES_OF: mapHosts(hosts, ({ addresses }) => addresses.join(' ')),
     API_URL_OF: mapHosts(hosts, (host) => apiUrl(api, host)),
     CLIENT_URL_OF: mapHosts(servers, clientUrl),
-    PEER_URL_OF: mapHosts(servers, peerUrl),
+    PEER_URL_OF: mapHosts(hosts, peerUrl),
     SERVICE_OF: mapHosts(hosts, ({ service }) => service),
     DATA_DIR_OF: mapHosts(hosts, ({ dataDirectory }) => dataDirectory),
     MACHINE_ID_OF: mapHosts(hosts, ({ machineId }) => machineId ?? ''),

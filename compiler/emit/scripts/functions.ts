@@ -28,7 +28,11 @@ export function parseFunctions(source: string): readonly BashFunction[] {
     const [comment = ''] = /(?<=^|\n)(?:#.*\n)*$/u.exec(source.slice(previousEnd, node.pos)) ?? [];
     previousEnd = `${source}\n`.indexOf('\n', node.end);
     const code = source.slice(node.pos, previousEnd);
-    functions.push({ name: node.name.value, text: comment + code, ...collectReferences(node, code) });
+    functions.push({
+      name: node.name.value,
+      text: comment + code,
+      ...collectReferences(node, code),
+    });
   };
   visit(parse(source));
   return functions;

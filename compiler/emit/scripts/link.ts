@@ -66,5 +66,9 @@ export function renderStandalone(
     OPTION_SYNTAX: getOptionSyntax(render(template, view)),
     ...extra.constants,
   };
-  return render(template, { ...view, functions, constants: declareConstants(constants, variables) });
+  return render(template, {
+    ...view,
+    functions,
+    constants: declareConstants(constants, variables),
+  });
 }

@@ -42,7 +42,14 @@ export function createScriptEmitter(
       },
       variables,
     );
-    const text = render(templates.script, { ...view, ...parts, start, constants, functions, runtime });
+    const text = render(templates.script, {
+      ...view,
+      ...parts,
+      start,
+      constants,
+      functions,
+      runtime,
+    });
     return { path: script.path, mode: 0o755, text };
   };
 }

@@ -15,7 +15,9 @@ const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 export function createViewBuilder(plan: Plan) {
   const hosts = new Map(plan.cluster.hosts.map((host) => [host.id, buildHostView(plan, host)]));
   const getHost = (id: string) => hosts.get(id) as HostView;
-  const paths = new Map(plan.scripts.map(({ role, subject, path }) => [`${role} ${subject}`, path]));
+  const paths = new Map(
+    plan.scripts.map(({ role, subject, path }) => [`${role} ${subject}`, path]),
+  );
   const getPath = (role: Role, subject: string) => paths.get(`${role} ${subject}`) ?? '';
   const predecessors = findPredecessors(plan);
   const planView = buildPlanView(plan, [...hosts.values()], getHost(plan.recovery.host));
@@ -32,6 +34,7 @@ export function createViewBuilder(plan: Plan) {
       saving: getPath('snapshot', subject),
       ifNeeded: when === 'if-needed',
       isRecoveryHost: host === plan.recovery.host,
+      rebuildsOwnHost: subject === host,
       host: getHost(host),
       subject: getHost(subject),
       clientSubject: getHost(subject).mode === 'client',
@@ -64,7 +67,11 @@ function buildPlanView(plan: Plan, hosts: readonly HostView[], recoveryHost: Hos
       .map(({ subject }) => subject),
     restart: recovery.restart,
     restartsTogether: recovery.restart === 'all-at-once',
-    snapshot: { source: usesLocalData ? 'local' : 'backup', path: path ?? '', sha256: sha256 ?? '' },
+    snapshot: {
+      source: usesLocalData ? 'local' : 'backup',
+      path: path ?? '',
+      sha256: sha256 ?? '',
+    },
     revisionBump: recovery.revisionBump,
     rewrites: recovery.rewriteMembership === 'loopback',
     tokenWindow: totalLoss && !hosts.some(mayBeRunning) ? 0 : recovery.tokenWindow,
@@ -90,6 +97,7 @@ function buildHostView({ cluster: { api } }: Plan, host: Host) {
     state: host.state,
     mode: host.mode,
     machineId: host.machineId,
+    allPorts: Object.values(host.ports).join(' '),
     api: apiUrl(api, host),
     client: clientUrl(host),
     peer: peerUrl(host),
