@@ -24,5 +24,11 @@ if (($# == 0)) || [[ ! -e "${*: -1}" ]]; then
   set -- "$@" test/scripts test/hazards test/monitoring
 fi
 jobs=$(nproc)
-exec "${space[@]}" node_modules/bats/bin/bats --tap --timing --setup-suite-file "${PWD}/test/scripts/setup_suite.bash" \
+# The worlds live in memory, because the scripts sync every file that they write.
+TMPDIR=$(mktemp -d)
+export TMPDIR
+trap 'rmdir -- "${TMPDIR}"' EXIT
+# shellcheck disable=SC2016 # for the inner shell
+"${space[@]}" sh -c 'mount -t tmpfs worlds "${TMPDIR}" && exec "$@"' sh \
+  node_modules/bats/bin/bats --tap --timing --setup-suite-file "${PWD}/test/scripts/setup_suite.bash" \
   --jobs "${JOBS:-${jobs}}" "$@"

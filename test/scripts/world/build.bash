@@ -91,6 +91,7 @@ install_unit() {
   take config "host/${host}/config"
   mkdir -p "${WORLD}/run/${host}/systemd/system"
   write_file "${WORLD}/disk/${host}${path}" "${config}"
+  write_file "${WORLD}/disk/${host}/etc/os-release" ID=debian
   put "host/${host}/unit" active
   put "host/${host}/drop-ins" ''
 }

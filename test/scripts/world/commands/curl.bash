@@ -45,6 +45,7 @@ parse_options() {
       -s | --silent) SILENT=yes ;;
       -S | -sS | --show-error) SHOW_ERROR=yes ;;
       -f | --fail) FAIL=yes ;;
+      -sf) SILENT=yes FAIL=yes ;;
       --http1.1) HTTP=1.1 ;;
       --include) HEADER_OUTPUT=- ;;
       --noproxy | --connect-timeout | --max-time | --header | -H) shift ;;

@@ -40,7 +40,7 @@ fake_date() {
 
 fake_dpkg_query() {
   if ! is "host/${WORLD_HOST}/postgres" missing; then
-    printf 'installed pgedge-%s\n' patroni pgbackrest postgresql-17 postgresql-17-spock50
+    printf 'installed pgedge-%s 1.0-1\n' patroni pgbackrest postgresql-17 postgresql-17-spock50
   fi
 }
 

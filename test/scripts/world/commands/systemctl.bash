@@ -20,16 +20,12 @@ respond() {
   load_model
   case "${verb} ${2:-}" in
     'daemon-reload ') reload_units "${host}" ;;
-    'reset-failed '*) ;;
+    'enable '*) ;;
     'stop --no-block') queue_stop ;;
     'stop '*) stop_unit "${host}" ;;
     'kill '*) kill_unit ;;
     'start --no-block') event 1 unit-start "${host}" ;;
     'start '*) start_unit "${host}" ;;
-    'restart '*)
-      stop_unit "${host}"
-      start_unit "${host}"
-      ;;
     *) unsupported "$*" ;;
   esac
 }
@@ -63,6 +59,8 @@ show_property() {
     LoadState) if is unit "${*: -1}"; then value=loaded; else value=not-found; fi ;;
     ActiveState) take value "host/${WORLD_HOST}/unit" inactive ;;
     MainPID) if is "host/${WORLD_HOST}/cp" off; then value=0; else value=4194000; fi ;;
+    EnvironmentFiles) value='' ;;
+    ExecStart) value='{ path=/usr/sbin/pgedge-control-plane ; argv[]=/usr/sbin/pgedge-control-plane run }' ;;
     Environment) value=$(sed -n 's/^Environment=//p' "${STATE_DIR}/host/${WORLD_HOST}/drop-ins") ;;
     *) unsupported "$*" ;;
   esac

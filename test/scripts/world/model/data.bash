@@ -16,7 +16,18 @@ make_etcd_directory() {
   local directory="$1" cluster="$2"
   mkdir -p "${directory}"/member/{snap,wal}
   make_db "${directory}/member/snap/db" "${@:2}"
-  printf 'log of cluster %s\n' "${cluster}" >"${directory}/member/wal/0000000000000000-0000000000000000.wal"
+  print_log_header "${cluster}" >"${directory}/member/wal/0000000000000000-0000000000000000.wal"
+}
+
+# The metadata record of a write-ahead log, from which the start guard reads the cluster id as a protobuf varint.
+print_log_header() {
+  local bytes='\x08\x01\x10\x2a\x1a\x0d\x08\x07\x10' rest
+  take_cluster_id "$1"
+  for ((rest = CLUSTER_ID; rest >> 7 != 0; rest = (rest >> 7) & (2 ** 57 - 1))); do
+    printf -v bytes '%s\\x%02x' "${bytes}" "$((rest & 127 | 128))"
+  done
+  printf -v bytes '%s\\x%02x' "${bytes}" "${rest}"
+  printf '%b' "${bytes}"
 }
 
 # give_etcd HOST CLUSTER REVISION [WRITES]

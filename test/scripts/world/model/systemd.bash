@@ -15,7 +15,7 @@ boot_systemd() {
   event 1 unit-start "${host}"
 }
 
-# Succeeds if a ConditionPathExists= holds on the host.
+# Succeeds if an AssertPathExists= holds on the host.
 meets_condition() {
   local host="$1" condition="$2" path="${2#!}" exists=no wanted=yes
   if [[ -e "${WORLD}/disk/${host}${path}" || -e "${WORLD}/run/${host}${path#/run}" ]]; then exists=yes; fi
@@ -23,7 +23,7 @@ meets_condition() {
   [[ "${exists}" == "${wanted}" ]]
 }
 
-# An unmet condition skips the start silently. A failed ExecStartPre= fails it, and systemd tries again.
+# A failed assertion leaves the unit inactive. After a failed ExecStartPre=, systemd tries again.
 start_unit() {
   local host="$1" key value mode='' guard
   local -a guards=()
@@ -31,8 +31,8 @@ start_unit() {
   put "host/${host}/unit" inactive
   while IFS='=' read -r key value; do
     case "${key}" in
-      '' | '#'* | '['*']' | After | Wants | TimeoutStartSec | StartLimitIntervalSec) ;;
-      ConditionPathExists) meets_condition "${host}" "${value}" || return 0 ;;
+      '' | '#'* | '['*']') ;;
+      AssertPathExists) meets_condition "${host}" "${value}" || return 1 ;;
       Environment) if [[ "${value}" =~ PGEDGE_ETCD_MODE=([a-z]+) ]]; then mode="${BASH_REMATCH[1]}"; fi ;;
       ExecStartPre) guards+=("${value}") ;;
       *) unsupported "drop-in setting ${key}" ;;
