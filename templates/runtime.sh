@@ -108,6 +108,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_commands flock
   enter_data_dir
   use_bundled_tools
   preflight

@@ -51,14 +51,25 @@ require_only_voter() {
 
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
 probe_etcd_health() {
-  local host
+  local host client_url
   for host in "$@"; do
-    if ! ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
+    if ! client_url=$(get_client_url "${host}") \
+      || ! ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
       echo "etcd on ${host} is not healthy"
       return
     fi
   done
   echo healthy
+}
+
+# A server that was added after the recovery is not in the inventory.
+get_client_url() {
+  local host="$1"
+  if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
+    echo "${CLIENT_URL_OF["${host}"]}"
+  else
+    etcdctl member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
+  fi
 }
 
 report_fault_tolerance() {

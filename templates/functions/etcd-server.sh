@@ -2,7 +2,7 @@
 # loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
 start_temporary_etcd() {
   local directory="$1" listen_url="$2" client_url="$3"
-  local certificates="${ETCDCTL_CACERT%/*}"
+  local certificates="${ETCDCTL_CACERT%/*}" megabytes
   local -a arguments=(
     --data-dir "${directory}" --name "${HOST}" "${@:4}"
     --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
@@ -14,12 +14,13 @@ start_temporary_etcd() {
     --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
     --heartbeat-interval 20 --election-timeout 200
   )
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
   debug "run: etcd ${arguments[*]}"
   etcd "${arguments[@]}" >"${RUN_DIR}/etcd.log" 2>&1 &
   ETCD_PID="$!"
   EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
   export ETCDCTL_ENDPOINTS="${client_url}"
-  wait_for "${DEADLINE_ETCD}" "etcd, which logs to ${RUN_DIR}/etcd.log" 'ready|exited|denied' probe_temporary_etcd
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${RUN_DIR}/etcd.log" 'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
       "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"

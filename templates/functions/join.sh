@@ -52,3 +52,9 @@ verify_rejoined_server() {
   wait_for_healthy_hosts "${HOST}"
   report_fault_tolerance
 }
+
+report_split_brain() {
+  local host="$1"
+  warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
+  info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
+}

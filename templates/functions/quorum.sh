@@ -1,6 +1,7 @@
 # Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
 require_quorum_lost() {
   local service_state
+  local fix='quorum is not lost: start them and let them reach each other. If the data here is damaged, add --from BACKUP'
   require_no_leader "${SERVERS[@]}"
 
   # With wrong ports in the inventory, a healthy cluster would be silent too.
@@ -14,8 +15,8 @@ require_quorum_lost() {
     if [[ "${SOURCE}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
   fi
 
-  require_no_majority \
-    'quorum is not lost: start them and let them reach each other. If the data here is damaged, add --from BACKUP'
+  if [[ -d plan-recovery/joined ]]; then fix+='. Power off any that has not rejoined since an earlier recovery'; fi
+  require_no_majority "${fix}"
   info "Quorum lost: ${TALLY}"
 }
 
@@ -139,7 +140,7 @@ require_highest_revision() {
   for host in $(get_other_servers_in running); do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute, or compare the hosts with triage.sh"
+        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
         "${first}recover on ${host} with its bundle; or, to give up those changes, power ${host} off and fence it"

@@ -20,9 +20,11 @@ select_source() {
   if is_data_set_aside; then
     SOURCE='restored'
     require_same_source
-    require_service_stopped
+    require_restored_data_unused
   elif [[ -n "${OPTIONS[--from]:-}" ]]; then
     SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
+  elif has_marker id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
+    SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
   elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
     require_checksum "${planned_file}" "${planned_sha256}"
@@ -46,6 +48,15 @@ require_same_source() {
   restored=$(<"${RUN_DIR}/source")
   if [[ "${OPTIONS[--from]:-${restored}}" != "${restored}" ]]; then
     die 78 "phase 2 has already restored ${restored}" "leave out --from to continue, or roll back with ${UNDO_SCRIPT} first"
+  fi
+}
+
+require_restored_data_unused() {
+  local state stop_command
+  state=$(get_service_state)
+  if [[ "${state}" != 'stopped' ]]; then
+    stop_command=$(get_stop_command)
+    die 78 "${SERVICE} was started before phase 4" "${stop_command}, then run this script again"
   fi
 }
 
@@ -153,7 +164,6 @@ prepare_snapshot() {
   # Whatever an earlier attempt derived from its snapshot is now out of date.
   if has_marker id; then run rm -f -- plan-recovery/seal; fi
   run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
-  run sync -- "${candidate}"
   run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"
   run write_file "${RUN_DIR}/revision" <<<"${revision}"
   run write_file "${RUN_DIR}/source" <<<"${origin}"
@@ -163,14 +173,20 @@ remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}"/savin
 
 # Installs the credentials from the opened backup. Differing ones are set aside.
 install_credentials() {
-  local name
+  local name archived installed
   record_machine_id
   for name in certificates generated.config.json; do
-    if diff -r -- "${CREDENTIALS_DIR}/${name}" "${name}" >/dev/null 2>&1; then continue; fi
+    archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
+    if installed=$(get_checksums "${name}") && [[ "${installed}" == "${archived}" ]]; then continue; fi
     set_aside "${name}"
     copy_atomically "${CREDENTIALS_DIR}/${name}" "${name}"
   done
   install_missing_files "${CREDENTIALS_DIR}/files"
+}
+
+get_checksums() {
+  local path="$1"
+  find "${path}" -type f -exec sha256sum -- '{}' + 2>/dev/null | sort
 }
 
 # Copies the files of a tree to the same paths below /, unless they exist.

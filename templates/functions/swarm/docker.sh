@@ -65,3 +65,10 @@ get_nodes() {
 probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
 }
+
+require_swarm_leader() {
+  local fix="${1:-start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again}"
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die 75 'the Swarm has no leader, or Docker does not answer' "${fix}"
+  fi
+}

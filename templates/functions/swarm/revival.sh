@@ -58,7 +58,10 @@ get_swarm_action() {
 require_no_autolock() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
-  if grep -q ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+  if [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" || ! -r "${docker_root}/swarm/docker-state.json" ]]; then
+    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
+      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
+  elif grep -q ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
     die 78 'this Swarm is autolocked, so it cannot be revived' \
       'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
   fi

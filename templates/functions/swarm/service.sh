@@ -37,6 +37,7 @@ has_data_dir_among() {
 
 require_service_stopped() {
   local replicas state
+  require_swarm_leader "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
   state=$(get_service_state)
   if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then

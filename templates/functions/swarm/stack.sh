@@ -1,8 +1,21 @@
-# Sets STACK_SOURCE to the stack file for a new Swarm: the inventory's, or the one in a backup archive.
 require_stack_source() {
   local reason="$1"
+  local file
+  file=$(get_stack_file)
+  find_stack_source "${file}"
+  if [[ ! -s "${STACK_SOURCE}" ]]; then
+    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${file}, then run this script again"
+  elif grep -qE '^[^#]*[^$#]\$(\{\w+\}|[A-Za-z_])' -- "${STACK_SOURCE}"; then
+    die 78 'the stack file uses environment variables, which this script does not inherit' \
+      "save it with their values as ${file}, then run this script again"
+  fi
+}
+
+# Sets STACK_SOURCE to the stack file on this machine, or else the one in the restored or the latest backup.
+find_stack_source() {
+  local file="$1"
   local backups latest
-  for STACK_SOURCE in "${STACK_FILE}" "${SCRATCH}/backup/stack.yaml" "${DATA_DIR}/plan-recovery/stack.yaml"; do
+  for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
     if [[ -s "${STACK_SOURCE}" ]]; then return; fi
   done
   backups=$(list_backups)
@@ -11,10 +24,6 @@ require_stack_source() {
     mkdir -- "${SCRATCH}/latest"
     open_backup "${latest}" "${SCRATCH}/latest"
     STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
-  fi
-  if [[ ! -s "${STACK_SOURCE}" ]]; then
-    die 78 "${reason}, and there is no stack file to deploy" \
-      "copy it to ${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}, then run this script again"
   fi
 }
 
@@ -64,9 +73,9 @@ get_pins() {
 }
 
 record_pins() {
-  local pins
+  local pins=''
   if has_marker pins; then return; fi
-  pins=$(get_pins)
+  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_pins); fi # in a new Swarm, every node is new
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
 
@@ -106,7 +115,7 @@ assess_stack_file() {
 is_corrected_stack_pending() {
   local file
   file=$(get_stack_file)
-  [[ -n "${CORRECTED_STACK}" ]] && ! cmp -s - "${file}.corrected" <<<"${CORRECTED_STACK}"
+  [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}.corrected" || "$(<"${file}.corrected")" != "${CORRECTED_STACK}" ]]
 }
 
 write_corrected_stack() {
