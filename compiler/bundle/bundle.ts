@@ -5,7 +5,7 @@ import { type ScriptSummary, summarizeScript } from '../emit/parts.ts';
 import { createReviewEmitter } from '../emit/review/checklist.ts';
 import { emitRunbookHtml } from '../emit/runbook/html.ts';
 import { buildRunbookView, emitChoice, emitRunbook } from '../emit/runbook/runbook.ts';
-import { emitRecover } from '../emit/scripts/recover.ts';
+import { emitRecover, emitTopLevelRecover } from '../emit/scripts/recover.ts';
 import { createScriptEmitter, type EmittedFile } from '../emit/scripts/script.ts';
 import type { Templates } from '../emit/templates.ts';
 import { emitTriage } from '../emit/triage.ts';
@@ -76,6 +76,7 @@ function* emitPreIncidentFiles(
       yield reviewed.add({ ...file, path: `${plan.recovery.host}/${file.path}` });
     }
   }
+  yield reviewed.add(emitTopLevelRecover(first, templates));
   yield* emitTriage(first, templates).map(reviewed.add);
   yield* reviewed.files(`cluster ${first.cluster.name}, for every recovery host`, first, templates);
 }
