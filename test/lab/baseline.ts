@@ -1,4 +1,4 @@
-// Turns a cluster into what must still be true of it after the recovery.
+// Records the state of a healthy cluster, for comparison after the recovery.
 
 import { createHash } from 'node:crypto';
 import { lstat, readdir, readFile } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-// Turns machines into a cluster: a real Swarm, one Control Plane service per host, known data.
+// Builds and queries a cluster: a real Swarm with one Control Plane service per host.
 
 import { randomBytes } from 'node:crypto';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
@@ -167,6 +167,21 @@ async function joinSwarm(
   const token = await run(manager.machine, ['docker', 'swarm', 'join-token', '--quiet', role]);
   const command = ['docker', 'swarm', 'join', '--token', token.stdout.trim()];
   await run(machine, [...command, '--advertise-addr', address, `${manager.swarmAddress}:2377`]);
+}
+
+export const tokenFile = '/root/swarm-token';
+
+/** The operator asks a manager for the Swarm's join token and carries it over in a file. */
+export async function handOverToken(
+  cluster: Cluster,
+  from: string,
+  to: string,
+  role: 'manager' | 'worker',
+): Promise<void> {
+  const argv = ['docker', 'swarm', 'join-token', '--quiet', role];
+  const { stdout } = await run(hostOf(cluster, from).machine, argv);
+  const file = join(rootOf(hostOf(cluster, to).machine), tokenFile);
+  await writeFile(file, stdout, { mode: 0o600 });
 }
 
 /** Reads one field of the Swarm section of `docker info`. */

@@ -1,4 +1,4 @@
-// Turns a database id and host ids into a database of the Control Plane, and back.
+// Creates and reads databases through the Control Plane API.
 
 import { ask, type Cluster, type Host, mustAnswer, serversOf } from './cluster.ts';
 import { until } from './machines.ts';

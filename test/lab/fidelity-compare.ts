@@ -1,4 +1,4 @@
-// Turns a recorded answer and the stand-in's answer into the list of their differences.
+// Compares a recorded API response with the stand-in's.
 
 /** One exchange of a recording (test/fixtures/recordings). */
 export type Recorded = {

@@ -1,4 +1,4 @@
-// Turns a story into running stand-ins: three hosts on one machine, distinguished by their ports.
+// Runs three stand-ins on one machine, on different ports.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { openSync } from 'node:fs';

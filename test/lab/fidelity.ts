@@ -1,5 +1,4 @@
-// Turns the recordings of the real Control Plane into a test of the stand-in: it is led through
-// each recorded story and must answer with the recorded status, headers, shapes and words.
+// Replays recordings of the real Control Plane against the stand-in and compares the responses.
 
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';

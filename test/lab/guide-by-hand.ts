@@ -1,5 +1,4 @@
-// Turns the guide's own commands (guide-by-hand.txt), pasted on the lab's machines, into a time to
-// compare the scripts with. People's own time between the blocks is not counted.
+// The benchmark's baseline: runs the guide's commands (guide-by-hand.txt) with no pause for typing.
 
 import { readFile } from 'node:fs/promises';
 import { type Cluster, type Host, hostOf } from './cluster.ts';

@@ -1,4 +1,4 @@
-// Turns a Control Plane binary (the stand-in, or a real one) into a tar for `docker import`.
+// Packs a Control Plane binary, real or stand-in, as an image for `docker import`.
 
 import { createHash } from 'node:crypto';
 import { mkdir, mkdtemp, readFile, rename, rm } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-// Turns `npm run lab` into scenarios run on several machines on this one, a table, and a clean end.
+// The `npm run lab` command: runs scenarios, prints the results and cleans up.
 
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -178,7 +178,7 @@ async function runLab(
   printTable(rows);
   const failed = rows.some((row) => row.failure !== null);
   if (keep) {
-    for (const state of open) tellWaysIn(state);
+    for (const state of open) printLoginCommands(state);
     return failed ? 1 : 0;
   }
   for (const state of open) await cleanUp(state);
@@ -218,7 +218,7 @@ async function runScenario(
   try {
     const network = await createNetwork(state, tools, engine, keep);
     const outcome = await scenario.run({ name: scenario.name, network, controlPlane: plane, note });
-    for (const proof of outcome.proofs) note(`proved  ${proof}`);
+    for (const proof of outcome.proofs) note(`verified  ${proof}`);
     return { scenario, against, total: since(), outcome, failure: null };
   } catch (error) {
     const failure = error instanceof Error ? error.message : String(error);
@@ -252,7 +252,7 @@ async function keepLogs(scenario: string, state: State): Promise<readonly string
   return found;
 }
 
-function tellWaysIn(state: State): void {
+function printLoginCommands(state: State): void {
   console.log('\nThe machines run on. Enter one with');
   for (const recorded of state.machines) {
     console.log(

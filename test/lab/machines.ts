@@ -1,4 +1,4 @@
-// Turns a name and an address into a machine: Linux namespaces, a folder as its disk, a dockerd.
+// A lab machine: Linux namespaces, a directory as its disk, and its own dockerd.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -181,7 +181,7 @@ export async function powerOn(machine: Machine): Promise<void> {
   const own = [...fixed, engine.directory ?? 'debian', ...engine.options];
   const pid = await startMachine(machine, ['bash', join(here, 'machine-init.sh'), ...own]);
   await until(`dockerd of ${machine.name}`, 60, async () => {
-    if ((await startOf(pid)) === null) throw new Error(await lastWords(machine));
+    if ((await startOf(pid)) === null) throw new Error(await readLastLogs(machine));
     // Not `docker info`: on a manager without its Swarm that takes 20 s.
     const answer = await attempt(machine, ['docker', 'version', '--format', '{{.Server.Os}}']);
     return answer.status === 0 ? true : null;
@@ -221,7 +221,7 @@ function noteMachine(machine: Machine, pid: number | null): void {
   saveState(state);
 }
 
-async function lastWords(machine: Machine): Promise<string> {
+async function readLastLogs(machine: Machine): Promise<string> {
   const texts = [`${machine.name} died while booting`];
   for (const path of ['../console.log', 'var/log/dockerd.log']) {
     const text = await readFile(join(rootOf(machine), path), 'utf8').catch(() => '');
@@ -317,12 +317,12 @@ export async function copyIn(machine: Machine, from: string, to: string): Promis
 export async function until<T>(
   what: string,
   seconds: number,
-  look: () => Promise<T | null>,
+  probe: () => Promise<T | null>,
 ): Promise<T> {
   const deadline = Date.now() + seconds * 1000;
   // Most probes start a process, so long waits back off to leave the CPU to the machines.
   for (let pause = 100; ; pause = Math.min(pause * 1.3, 700)) {
-    const seen = await look();
+    const seen = await probe();
     if (seen !== null) return seen;
     if (Date.now() > deadline) throw new Error(`timed out after ${seconds} s waiting for ${what}`);
     await sleep(pause);

@@ -1,10 +1,10 @@
-// Turns repeated recoveries, by script and by hand, into medians and ratios for README.md.
+// Benchmarks the scripts against a scripted run of the guide's commands.
 
 import { cpus } from 'node:os';
 import { etcdctl, hostOf } from './cluster.ts';
 import { recoverByHand, saveSnapshotByHand } from './guide-by-hand.ts';
 import { run } from './machines.ts';
-import { act, fencing, scriptOf } from './operator.ts';
+import { applyScript, fencing, scriptOf } from './operator.ts';
 import {
   lose,
   loseLeader,
@@ -112,7 +112,7 @@ async function restoreLarge(stage: Stage): Promise<{ script: number; bare: numbe
   const { operator } = await startRecovery(stage, cluster);
   const { bundle } = operator;
   const first = scriptOf(bundle, 'prepare');
-  const prepareAgain = () => act(operator, first.path, fencing(operator, first));
+  const prepareAgain = () => applyScript(operator, first.path, fencing(operator, first));
   await prepareAgain();
   // Alternately, so that neither has the warmer cache.
   const bare: number[] = [];
@@ -127,10 +127,10 @@ async function restoreLarge(stage: Stage): Promise<{ script: number; bare: numbe
     bare.push(alone.seconds);
     await run(recovery.machine, ['rm', '-r', goal]);
     if (round > 1) {
-      await act(operator, scriptOf(bundle, 'undo').path);
+      await applyScript(operator, scriptOf(bundle, 'undo').path);
       await prepareAgain();
     }
-    script.push((await act(operator, scriptOf(bundle, 'restore').path)).seconds);
+    script.push((await applyScript(operator, scriptOf(bundle, 'restore').path)).seconds);
   }
   stage.note(`restore: ${median(script)} s by script, ${median(bare)} s bare`);
   return { script: median(script), bare: median(bare) };

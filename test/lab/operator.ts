@@ -1,6 +1,6 @@
-// Turns a compiled bundle into log-ins and script runs on the machines, in the plan's own order.
+// The scripted operator: compiles a bundle, copies it to the machines and runs its scripts.
 
-import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { appendFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -22,6 +22,7 @@ export type Script = {
     | 'reattach'
     | 'remove'
     | 'join'
+    | 're-add'
     | 'client-swarm'
     | 'client-clear'
     | 'client-join'
@@ -39,7 +40,12 @@ export type Script = {
 };
 
 /** A compiled bundle: where it lies, and its scripts in the order of execution. */
-export type Bundle = { readonly directory: string; readonly scripts: readonly Script[] };
+export type Bundle = {
+  readonly directory: string;
+  /** The recovery host's subdirectory, if `directory` has one for every server. */
+  readonly subdirectory?: string;
+  readonly scripts: readonly Script[];
+};
 
 /** One run of one script, as the operator saw it. */
 export type ScriptRun = {
@@ -63,8 +69,8 @@ export type Operator = {
   /** What runs the scripts, such as a command that hides tools from them; nothing as a rule. */
   readonly shell: readonly string[];
   readonly runs: ScriptRun[];
-  /** Numbers transcripts, looks and second runs included. */
-  readonly transcripts: { count: number };
+  /** Every command typed, including dry runs, refusals and reruns. */
+  readonly history: ScriptRun[];
   /** Log-ins so far: a log-in is a change of machine. */
   readonly visits: string[];
 };
@@ -79,7 +85,7 @@ export function inventoryOf(
   states: Readonly<Record<string, HostState>>,
   recovery: Readonly<Record<string, unknown>>,
   stackFile: string | null = null,
-): unknown {
+): Readonly<Record<string, unknown>> {
   return {
     cluster: 'lab',
     notes: 'A cluster of the lab.',
@@ -123,6 +129,17 @@ export async function compileBundle(
   return readBundle(candidate === null ? goal : join(goal, candidate));
 }
 
+/** Compiles a bundle that declares no losses. All of it is copied to the hosts; host-1 will recover. */
+export async function compileHealthyBundle(
+  cluster: Cluster,
+  settings: { readonly name?: string; readonly stackFile?: string; readonly before?: unknown } = {},
+): Promise<Bundle> {
+  const { name = 'lab', stackFile, before } = settings;
+  const inventory = { ...inventoryOf(cluster, {}, {}, stackFile), cluster: name, before };
+  const { directory, scripts } = await compileBundle(cluster, inventory, name, 'host-1');
+  return { directory: join(directory, '..'), subdirectory: 'host-1', scripts };
+}
+
 async function readBundle(directory: string): Promise<Bundle> {
   const plan = JSON.parse(await readFile(join(directory, 'plan.json'), 'utf8')) as Bundle;
   return { directory, scripts: plan.scripts };
@@ -156,7 +173,7 @@ export async function newOperator(
     carried,
     shell,
     runs: [],
-    transcripts: { count: 0 },
+    history: [],
     visits: [],
   };
 }
@@ -184,18 +201,36 @@ export async function runScript(
   wanted: readonly number[] = [0],
 ): Promise<ScriptRun> {
   const host = hostOf(operator.cluster, scriptAt(operator.bundle, path).host);
+  const file = join(operator.bundle.subdirectory ?? '', path);
+  // With --verbose, the output lists every change: see changesOf.
+  const ran = { ...(await runOnHost(operator, host, file, [...options, '--verbose'])), path };
+  operator.runs.push(ran);
+  if (!wanted.includes(ran.status)) throw new Error(describeFailure(ran));
+  return ran;
+}
+
+/** Logs in to a host, runs a file of the bundle, and saves the transcript. */
+export async function runOnHost(
+  operator: Operator,
+  host: Host,
+  path: string,
+  options: readonly string[],
+): Promise<ScriptRun> {
   if (operator.visits.at(-1) !== host.id) operator.visits.push(host.id);
   const began = Date.now();
-  const argv = [...operator.shell, 'bash', `${operator.carried}/${path}`, ...options];
-  const ran = await attempt(host.machine, argv);
-  const output = `${ran.stdout}${ran.stderr}`;
-  const { status, seconds } = ran;
-  const done = { path, host: host.id, options, status, output, began, seconds };
-  operator.runs.push(done);
-  await keepTranscript(operator, done);
-  if (!wanted.includes(status)) throw new Error(describeFailure(done));
-  return done;
+  const argv = [...operator.shell, 'bash', join(operator.carried, path), ...options];
+  const { status, stdout, stderr, seconds } = await attempt(host.machine, argv);
+  const ran = { path, host: host.id, options, status, output: stdout + stderr, began, seconds };
+  operator.history.push(ran);
+  const prompt = `${host.id}# bash ${path} ${options.join(' ')}`;
+  const text = `${prompt}\n${ran.output}[exit status ${status}, ${seconds} s]\n\n`;
+  await appendFile(join(transcripts, operator.label, 'transcript.txt'), text);
+  return ran;
 }
+
+/** Reads the scripts' log from a host's disk. It is empty until a script has been applied. */
+export const readRecoveryLog = ({ machine, dataDirectory }: Host): Promise<string> =>
+  readFile(join(rootOf(machine), dataDirectory, 'plan-recovery/log'), 'utf8').catch(() => '');
 
 /**
  * Runs a script with `--apply` until its log shows a line, which its next command follows within
@@ -211,17 +246,16 @@ export async function runUntil(
   line: RegExp,
 ): Promise<ReturnType<typeof begin>> {
   const host = hostOf(operator.cluster, scriptAt(operator.bundle, path).host);
-  const log = join(rootOf(host.machine), host.dataDirectory, 'plan-recovery/log');
-  const readLog = (): Promise<string> => readFile(log, 'utf8').catch(() => '');
-  const seen = (await readLog()).length;
-  const argv = [...operator.shell, 'bash', `${operator.carried}/${path}`, '--apply', ...options];
+  const seen = (await readRecoveryLog(host)).length;
+  const file = join(operator.carried, operator.bundle.subdirectory ?? '', path);
+  const argv = [...operator.shell, 'bash', file, '--apply', ...options];
   const script = begin(host.machine, argv);
   let over = false;
   void script.done.then(() => {
     over = true;
   });
   const deadline = Date.now() + 240_000;
-  while (!line.test((await readLog()).slice(seen))) {
+  while (!line.test((await readRecoveryLog(host)).slice(seen))) {
     if (over) {
       const { status, stdout, stderr } = await script.done;
       throw new Error(`${path} ended with status ${status} before ${line}:\n${stdout}${stderr}`);
@@ -232,16 +266,7 @@ export async function runUntil(
   return script;
 }
 
-/** What each run said, for people: .cache/lab/runs holds the last lab's. */
-async function keepTranscript(operator: Operator, ran: ScriptRun): Promise<void> {
-  operator.transcripts.count += 1;
-  const number = String(operator.transcripts.count).padStart(2, '0');
-  const name = `${number}-${ran.path.replaceAll('/', '.')}.txt`;
-  const head = `${ran.path} ${ran.options.join(' ')}: status ${ran.status}, ${ran.seconds} s\n`;
-  await writeFile(join(transcripts, operator.label, name), head + ran.output);
-}
-
-function scriptAt(bundle: Bundle, path: string): Script {
+export function scriptAt(bundle: Bundle, path: string): Script {
   const script = bundle.scripts.find((one) => one.path === path);
   if (script === undefined) throw new Error(`no script ${path} in this bundle`);
   return script;
@@ -262,16 +287,15 @@ export const recoveryHostOf = ({ cluster, bundle }: Operator): Host =>
 
 /** The host whose Docker a script wants restarted: its own, or in phase 8 one that did not come back. */
 export function dockerToRestart({ host, output }: ScriptRun): string | undefined {
-  const [, other] = /STOP: .*the Docker of (\S+);.* systemctl restart docker/u.exec(output) ?? [];
-  const own = /do: systemctl restart docker|restart docker: no container/u.test(output);
-  return other ?? (own ? host : undefined);
+  const advice = /Fix: (?:on (\S+): )?systemctl restart docker/u.exec(output);
+  return advice === null ? undefined : (advice[1] ?? host);
 }
 
 /** The commands that a run has printed before it ran them, because each changes something. */
 export const changesOf = ({ output }: Pick<ScriptRun, 'output'>): readonly string[] =>
   output.split('\n').filter((line) => / {2}run: /.test(line));
 
-const describeFailure = (ran: ScriptRun): string =>
+export const describeFailure = (ran: ScriptRun): string =>
   [
     `${ran.path} ${ran.options.join(' ')} on ${ran.host} ended with status ${ran.status}`,
     ...ran.output.trimEnd().split('\n').slice(-60),
@@ -283,13 +307,17 @@ export type Story = {
   readonly chosen?: (script: Script) => boolean;
   /** Hosts without power that get it back before a script runs on one of them; all, unless said otherwise. */
   readonly returning?: readonly string[];
+  /** Hosts that are replaced by a new machine when the operator is first sent there. */
+  readonly replaced?: readonly string[];
+  /** Hosts that never return. */
+  readonly gone?: readonly string[];
   /** Called before a script's first run. */
   readonly before?: (script: Script, operator: Operator) => Promise<void>;
   readonly after?: (script: Script) => Promise<void>;
   /** Options beyond `--apply` for one script. */
   readonly options?: (script: Script) => readonly string[];
-  /** Look before acting, as the runbook says; looking must change nothing. */
-  readonly look?: boolean;
+  /** Dry-run each script first, and verify that this changes nothing. */
+  readonly dryRun?: boolean;
   /** Scripts that are expected to refuse (78). */
   readonly refused?: (script: Script) => boolean;
   /** The operator stops after this script. */
@@ -305,63 +333,18 @@ export async function followPlan(operator: Operator, story: Story = {}): Promise
   for (const script of operator.bundle.scripts.filter(story.chosen ?? isExpected)) {
     await story.before?.(script, operator);
     const options = [...fencing(operator, script), ...(story.options?.(script) ?? [])];
-    if (story.look === true) await look(operator, script.path, options);
+    if (story.dryRun === true) await verifyDryRun(operator, script.path, options);
     if (story.refused?.(script) === true) {
       await runScript(operator, script.path, ['--apply', ...options], [78]);
     } else {
-      await act(operator, script.path, options);
+      await applyScript(operator, script.path, options);
     }
     await story.after?.(script);
     if (story.last?.(script) === true) return;
   }
 }
 
-/**
- * Runs recover.sh, first on the recovery host, then wherever it sends the operator, until it says that
- * the recovery is finished.
- */
-export async function followRecover(operator: Operator, story: Story = {}): Promise<void> {
-  const { bundle } = operator;
-  const first = scriptOf(bundle, 'prepare');
-  let next = first;
-  for (let logIn = 1; logIn <= 20; logIn += 1) {
-    await story.before?.(next, operator);
-    const here = bundle.scripts.filter(({ host }) => host === next.host);
-    const options = here.flatMap((script) => story.options?.(script) ?? []);
-    const output = await runRecover(operator, next.host, [...fencing(operator, first), ...options]);
-    if (output.includes('The recovery is finished')) return;
-    const [, path = ''] = /Next: (\S+)\. Log in to \S+ \(/u.exec(output) ?? [];
-    next = scriptAt(bundle, path);
-  }
-  throw new Error('recover.sh sent the operator around 20 times');
-}
-
-/** One log-in: recover.sh on a host, again if it is busy. Notes each script that it has applied. */
-async function runRecover(
-  operator: Operator,
-  hostId: string,
-  options: readonly string[],
-): Promise<string> {
-  const host = hostOf(operator.cluster, hostId);
-  operator.visits.push(host.id);
-  for (let round = 1; ; round += 1) {
-    const began = Date.now();
-    const script = `${operator.carried}/recover.sh`;
-    const argv = [...operator.shell, 'bash', script, '--yes', ...options];
-    const { status, stdout, stderr, seconds } = await attempt(host.machine, argv);
-    const output = `${stdout}${stderr}`;
-    const ran = { path: 'recover.sh', host: host.id, options, status, output, began, seconds };
-    await keepTranscript(operator, ran);
-    for (const [, path = ''] of output.matchAll(/ {2}(\S+\.sh) on \S+: (?:--)?apply/gu)) {
-      operator.runs.push({ ...ran, path });
-    }
-    if (status === 0) return output;
-    if (status !== 75 || round === 3) throw new Error(describeFailure(ran));
-    await restartIfTold(operator, ran);
-  }
-}
-
-async function restartIfTold({ cluster }: Operator, ran: ScriptRun): Promise<void> {
+export async function restartDockerIfAdvised({ cluster }: Operator, ran: ScriptRun): Promise<void> {
   const id = dockerToRestart(ran);
   if (id !== undefined) await restartDocker(cluster, hostOf(cluster, id));
 }
@@ -370,7 +353,7 @@ async function restartIfTold({ cluster }: Operator, ran: ScriptRun): Promise<voi
  * Runs one script with `--apply`. Exit status 75 means "run me again", so the operator does, and restarts
  * Docker before if the script says so.
  */
-export async function act(
+export async function applyScript(
   operator: Operator,
   path: string,
   options: readonly string[] = [],
@@ -378,7 +361,7 @@ export async function act(
   for (let round = 1; round <= 2; round += 1) {
     const ran = await runScript(operator, path, ['--apply', ...options], [0, 75]);
     if (ran.status === 0) return ran;
-    await restartIfTold(operator, ran);
+    await restartDockerIfAdvised(operator, ran);
   }
   return runScript(operator, path, ['--apply', ...options]);
 }
@@ -399,14 +382,18 @@ export function fencing(
   return off.length === 0 ? [] : ['--fenced', off.map((host) => host.id).join(',')];
 }
 
-async function look(operator: Operator, path: string, options: readonly string[]): Promise<void> {
+async function verifyDryRun(
+  operator: Operator,
+  path: string,
+  options: readonly string[],
+): Promise<void> {
   const host = hostOf(operator.cluster, scriptAt(operator.bundle, path).host);
   const before = await listing(host);
   await runScript(operator, path, options, [0, 3]);
-  // A look is no part of the recovery's count, only the first impression of it.
+  // Dry runs are not counted.
   operator.runs.pop();
   const after = await listing(host);
-  if (before !== after) throw new Error(`looking with ${path} changed ${host.id}:\n${after}`);
+  if (before !== after) throw new Error(`the dry run of ${path} changed ${host.id}:\n${after}`);
 }
 
 /** Names, sizes and modes in the data directory; sizes of living databases may change. */

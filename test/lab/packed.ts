@@ -1,4 +1,4 @@
-// A cluster and its inventory -> archives with their own tools, and a person who unpacks each on its host.
+// Packs per-host archives with bundled tools, and unpacks them on hosts that have no tools.
 
 import { readFileSync } from 'node:fs';
 import { copyFile, mkdir } from 'node:fs/promises';
@@ -73,7 +73,7 @@ export async function unpackOn(
   await copyIn(machine, archive, join('/root', basename(archive)));
   const [first = '', second = ''] = lines.map((line) => line.replace('HOST', id));
   const typed = await run(machine, ['bash', '-c', `cd /root && ${first}\n${second}`]);
-  if (!typed.stdout.endsWith('as stated\n')) throw new Error(`${id}: ${typed.stdout}`);
+  if (!typed.stdout.endsWith('checksums match\n')) throw new Error(`${id}: ${typed.stdout}`);
   const there = await run(machine, ['find', join('/root', folder), '-name', '*-on-*.sh']);
   const own = bundle.scripts.filter(({ host }) => host === id);
   if (there.stdout.trim().split('\n').length !== own.length) {

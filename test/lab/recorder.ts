@@ -1,4 +1,4 @@
-// Turns a stretch of time into the arguments of every program that was started in it, anywhere.
+// Records the arguments of every program started on this computer, to find leaked secrets.
 
 import { spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';

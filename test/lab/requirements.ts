@@ -1,4 +1,4 @@
-// Turns a bare Debian into a computer the lab runs on, or into a message that names what is missing.
+// Installs the Debian packages that the lab needs, or names them.
 
 import { access, readFile } from 'node:fs/promises';
 import { $, which } from 'zx';
@@ -6,6 +6,7 @@ import type { Engine } from './engine/build.ts';
 
 /** Command to look for, and the Debian packages that bring it. */
 const needed: Readonly<Record<string, string>> = {
+  age: 'age',
   busybox: 'busybox-static',
   curl: 'curl',
   docker: 'docker.io',
@@ -15,6 +16,7 @@ const needed: Readonly<Record<string, string>> = {
   jq: 'jq',
   nsenter: 'util-linux',
   openssl: 'openssl',
+  rsync: 'rsync',
   setpriv: 'util-linux',
   unshare: 'util-linux',
 };

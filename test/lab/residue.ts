@@ -1,5 +1,4 @@
-// Turns this computer's processes, namespaces, mounts, links and cgroups into a list that can be
-// compared before and after, so that a lab run can show that it left nothing behind.
+// Lists processes, namespaces, mounts, links and cgroups, to detect what a lab run leaks.
 
 import { readdir, readFile, readlink } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';

@@ -1,10 +1,14 @@
-// Turns a scenario's few lines (which hosts, what is lost, what comes back) into a recovery with
-// its proofs: build, write known data, lose, recover by script, verify.
+// The steps that scenarios share: build a cluster, write known data, lose hosts, recover, verify.
 
-import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Baseline, dataFiles, type FileMark, pulse, takeBaseline } from './baseline.ts';
+import {
+  type Expectation,
+  verifyLoss,
+  verifyNoSecretShown,
+  verifyRecovered,
+  verifySecondRuns,
+} from './checks.ts';
 import {
   ask,
   bootHost,
@@ -16,21 +20,13 @@ import {
   serversOf,
   writeKnown,
 } from './cluster.ts';
-import {
-  type Expectation,
-  proveLoss,
-  proveNoSecretShown,
-  proveRecovered,
-  proveSecondRuns,
-} from './evidence.ts';
 import type { ControlPlane } from './image.ts';
-import { attempt, type Network, powerCut, replaceMachine, rootOf, run, until } from './machines.ts';
+import { attempt, type Network, powerCut, replaceMachine, until } from './machines.ts';
 import {
   type Bundle,
   carry,
   compileBundle,
   followPlan,
-  followRecover,
   type HostState,
   inventoryOf,
   isExpected,
@@ -42,6 +38,7 @@ import {
   sendOperator,
 } from './operator.ts';
 import { startRecorder } from './recorder.ts';
+import { followRecover } from './recover-command.ts';
 
 /** What a scenario is given. */
 export type Stage = {
@@ -163,7 +160,7 @@ export const rejoins =
  * The older generation cannot reattach: each such script refuses and names the guide's way, removal
  * and join, which is then gone.
  */
-export const olderWay = (ids: readonly string[]): Pick<Story, 'refused' | 'chosen'> => ({
+export const removeAndJoin = (ids: readonly string[]): Pick<Story, 'refused' | 'chosen'> => ({
   refused: ({ role }) => role === 'reattach',
   chosen: (script) => isExpected(script) || rejoins(ids)(script),
 });
@@ -180,19 +177,6 @@ export async function replaceHost(
   await bootHost(cluster, host);
   await carry(bundle, host);
   stage.note(`replaced by a new machine: ${id}`);
-}
-
-/** The operator asks a manager for the Swarm's join token and carries it over in a file. */
-export async function handOverToken(
-  cluster: Cluster,
-  from: string,
-  to: string,
-  role: 'manager' | 'worker',
-): Promise<void> {
-  const argv = ['docker', 'swarm', 'join-token', '--quiet', role];
-  const { stdout } = await run(hostOf(cluster, from).machine, argv);
-  const file = join(rootOf(hostOf(cluster, to).machine), 'root/swarm-token');
-  await writeFile(file, stdout, { mode: 0o600 });
 }
 
 /** How one recovery goes. Hosts without power are in the inventory as returning. */
@@ -257,8 +241,13 @@ function withPower(stage: Stage, story: Story, boots: { seconds: number }): Stor
   const before: Story['before'] = async (script, operator) => {
     const { cluster } = operator;
     const off = cluster.hosts.filter(({ machine }) => machine.power.pid === null);
-    const back = off.map(({ id }) => id).filter((id) => story.returning?.includes(id) ?? true);
-    if (back.includes(script.host)) {
+    const disksLost = [...(story.replaced ?? []), ...(story.gone ?? [])];
+    const back = off
+      .map(({ id }) => id)
+      .filter((id) => story.returning?.includes(id) ?? !disksLost.includes(id));
+    if (story.replaced?.includes(script.host) && off.some(({ id }) => id === script.host)) {
+      await replaceHost(stage, cluster, script.host, operator.bundle);
+    } else if (back.includes(script.host)) {
       const began = Date.now();
       await returnHosts(stage, cluster, back);
       boots.seconds += (Date.now() - began) / 1000;
@@ -292,7 +281,7 @@ export async function recover(
   try {
     const counted = await follow(trial.story);
     const beats = await watch.stop();
-    // Looking is no part of the wait: databases can do nothing about what nobody has begun.
+    // The clock starts with the first script that is applied.
     const began = operator.runs[0]?.began ?? Number.NaN;
     const seconds = (sign: (beat: Beat) => boolean): number =>
       ((beats.find((beat) => sign(beat) && beat.at > began)?.at ?? Number.NaN) - began) / 1000;
@@ -300,11 +289,11 @@ export async function recover(
     const api = seconds((beat) => beat.api);
     const after = `writable after ${firstWrite.toFixed(1)} s, API after ${api.toFixed(1)} s`;
     stage.note(`recovered in ${counted.seconds.toFixed(1)} s; ${after}`);
-    const proofs = [...(await proveRecovered(operator, baseline, files, expected))];
-    proofs.push(proveLoss(operator, baseline, expected));
-    proofs.push(proveRevisions(beats, baseline));
-    proofs.push(await proveSecondRuns(operator, expected));
-    proofs.push(proveNoSecretShown(operator, baseline, await recorder.stop()));
+    const proofs = [...(await verifyRecovered(operator, baseline, files, expected))];
+    proofs.push(verifyLoss(operator, baseline, expected));
+    proofs.push(verifyRevisions(beats, baseline));
+    proofs.push(await verifySecondRuns(operator));
+    proofs.push(verifyNoSecretShown(operator, baseline, await recorder.stop()));
     return { ...counted, operator, proofs, firstWrite, api };
   } finally {
     await watch.stop();
@@ -369,7 +358,7 @@ function startPulse(
 }
 
 /** A watcher never saw a revision go backwards, from before the loss until the end. */
-function proveRevisions(beats: readonly Beat[], baseline: Baseline): string {
+function verifyRevisions(beats: readonly Beat[], baseline: Baseline): string {
   let last = baseline.revision;
   let seen = 0;
   for (const { revision } of beats) {

@@ -1,4 +1,4 @@
-// Turns what a lab run has made on this computer into a file, and that file into a clean computer.
+// Tracks what a lab run creates, so that it can be cleaned up even after a crash.
 
 import { renameSync, writeFileSync } from 'node:fs';
 import { mkdir, readdir, readFile, readlink, rm, rmdir } from 'node:fs/promises';

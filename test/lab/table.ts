@@ -1,4 +1,4 @@
-// Turns finished scenarios into the table at the end of a lab run.
+// Prints the results of a lab run.
 
 import type { Outcome, Scenario } from './stage.ts';
 

@@ -35,7 +35,7 @@ export function watchWriters(cluster: Cluster, ids: readonly string[]): WriterWa
   const end = async (): Promise<string> => {
     running = false;
     await Promise.all(loops);
-    return proveOneWritable(ids, accepted, asked);
+    return verifyOneWritable(ids, accepted, asked);
   };
   return {
     stop: () => {
@@ -65,7 +65,7 @@ async function tryWrite(cluster: Cluster, id: string): Promise<Accepted | null> 
  * A cluster counts as writable from its first accepted write to its last one. The times of two
  * clusters must not overlap.
  */
-function proveOneWritable(
+function verifyOneWritable(
   ids: readonly string[],
   accepted: readonly Accepted[],
   asked: number,

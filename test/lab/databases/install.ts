@@ -1,4 +1,4 @@
-// Turns a Debian into one that has PostgreSQL, and pinned requirements into a folder with Patroni.
+// Installs PostgreSQL and a pinned Patroni.
 
 import { createHash } from 'node:crypto';
 import { access, mkdir, mkdtemp, readdir, readFile, rename } from 'node:fs/promises';

@@ -1,5 +1,4 @@
-// Turns two machines of a cluster into one database: PostgreSQL twice, held together by Patroni
-// that keeps its leader lock in the Control Plane's etcd, as the product's databases do.
+// A PostgreSQL primary and replica under Patroni, with the leader lock in the Control Plane's etcd.
 
 import { randomBytes } from 'node:crypto';
 import { chmod, chown, mkdir, readFile, writeFile } from 'node:fs/promises';
@@ -57,7 +56,7 @@ export async function createPair(
     });
   } catch (error) {
     throw new Error(
-      [String(error), ...(await Promise.all(pair.instances.map(lastWords)))].join('\n'),
+      [String(error), ...(await Promise.all(pair.instances.map(readLastLogs)))].join('\n'),
     );
   }
   return pair;
@@ -210,7 +209,7 @@ export async function loginsOf(instance: Instance): Promise<number> {
 }
 
 /** What Patroni said last, for a failure's report. */
-export async function lastWords(instance: Instance): Promise<string> {
+export async function readLastLogs(instance: Instance): Promise<string> {
   const texts = [`--- database on ${instance.host.id}`];
   for (const name of ['console.log', 'patroni.log']) {
     const path = join(rootOf(instance.host.machine), home, name);

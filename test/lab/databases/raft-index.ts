@@ -1,4 +1,4 @@
-// Turns a cluster of minutes into one whose raft index is as far on as that of an older one.
+// Advances the raft index of a new cluster to that of a long-running one.
 
 import { credentialsOf, type Host } from '../cluster.ts';
 import { run } from '../machines.ts';

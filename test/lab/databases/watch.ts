@@ -1,5 +1,4 @@
-// Turns a database and an API under watch into a record of seconds: when writes were accepted,
-// what the instances were, when the API answered.
+// Samples a database and the API over time: accepted writes, instance roles and API responses.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ask, type Cluster, type Host } from '../cluster.ts';
@@ -95,7 +94,7 @@ export const firstWrite = (samples: readonly Sample[]): number | null =>
  *
  * @throws naming how many are not.
  */
-export async function proveNothingLost(pair: Pair, samples: readonly Sample[]): Promise<string> {
+export async function verifyNothingLost(pair: Pair, samples: readonly Sample[]): Promise<string> {
   const confirmed = samples.flatMap((sample) => (sample.written === null ? [] : [sample.written]));
   const answer = await psqlAtLeader(pair, 'select number from heartbeat');
   if (answer.status !== 0) throw new Error(`the database cannot be read: ${answer.stderr}`);

@@ -1,15 +1,14 @@
 // Scenario 2: one lost host returns with its disk, the other one and a client are replaced by new empty
 // machines; a database lives on all three servers. Reattach, then remove, then join.
 
-import { hostOf } from '../cluster.ts';
+import { handOverToken, hostOf, tokenFile } from '../cluster.ts';
 import { createDatabase, hostsOfDatabase } from '../database-records.ts';
 import type { Script, Story } from '../operator.ts';
 import {
   client,
-  handOverToken,
   loseAndRecover,
-  olderWay,
   type Recovered,
+  removeAndJoin,
   replaceHost,
   type Scenario,
   type Stage,
@@ -40,7 +39,7 @@ export const oneReplacedOlder: Scenario = {
   title: '3 servers, 2 lost, one returns, one is replaced, older generation',
   generation: '0.6',
   extra: true,
-  run: (stage) => replaceOne(stage, olderWay(['host-2']), null),
+  run: (stage) => replaceOne(stage, removeAndJoin(['host-2']), null),
 };
 
 /** The first script of a new machine, and its role in the Swarm. */
@@ -71,7 +70,7 @@ function replaceOne(stage: Stage, way: Story, database: string | null): Promise<
         await handOverToken(cluster, 'host-1', script.host, role);
       },
       options: (script) =>
-        swarmRole(script) === undefined ? [] : ['--swarm-token-file', '/root/swarm-token'],
+        swarmRole(script) === undefined ? [] : ['--swarm-token-file', tokenFile],
     },
     expected: { replaced, databasesChanged: database !== null },
   });

@@ -2,23 +2,22 @@
 // of its certificates and configuration, and a saved snapshot; the Swarm and the stack are new.
 // One other server and a client come back with their disks, the third server never does.
 
-import { cp, mkdir, readdir, writeFile } from 'node:fs/promises';
+import { cp, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { hostOf, stackFileOf, writeKnown } from '../cluster.ts';
-import { rootOf } from '../machines.ts';
-import { act, compileBundle, inventoryOf, scriptOf, sendOperator } from '../operator.ts';
+import { $ } from 'zx';
+import { takeBackup } from '../backups.ts';
 import {
-  client,
   handOverToken,
-  lose,
-  prepare,
-  recover,
-  replaceHost,
-  type Scenario,
-  servers,
-} from '../stage.ts';
+  hostOf,
+  stackFile,
+  stackFileOf,
+  tokenFile,
+  writeKnown,
+} from '../cluster.ts';
+import { rootOf } from '../machines.ts';
+import { applyScript, compileBundle, inventoryOf, scriptOf, sendOperator } from '../operator.ts';
+import { client, lose, prepare, recover, replaceHost, type Scenario, servers } from '../stage.ts';
 
-const stackFile = '/root/stack.yml';
 const snapshotFile = '/root/backup/snapshot.db';
 
 export const totalLoss: Scenario = {
@@ -29,7 +28,7 @@ export const totalLoss: Scenario = {
     const prepared = await prepare(stage, [...servers(3), client]);
     const { cluster, baseline } = prepared;
     const recovery = hostOf(cluster, 'host-1');
-    // What a careful owner has: the nightly snapshot and three files, off the machine.
+    // This owner keeps a bare snapshot and the credentials off the host, instead of the archive.
     const early = await compileBundle(
       cluster,
       inventoryOf(cluster, {}, {}),
@@ -37,14 +36,12 @@ export const totalLoss: Scenario = {
       'host-1',
     );
     const owner = await sendOperator(cluster, early, `${stage.name}-before`);
-    await act(owner, scriptOf(early, 'snapshot', 'host-1').path);
-    await act(owner, scriptOf(early, 'rehearse', 'host-1').path);
+    const archive = await takeBackup(owner, recovery.id);
+    await applyScript(owner, scriptOf(early, 'rehearse', 'host-1').path);
     const backup = join(cluster.network.state.directory, 'backup');
     const data = join(rootOf(recovery.machine), recovery.dataDirectory);
-    const snapshots = join(data, 'plan-recovery/snapshots');
-    const [snapshot = ''] = await readdir(snapshots);
     await mkdir(backup, { recursive: true });
-    await cp(join(snapshots, snapshot), join(backup, 'snapshot.db'));
+    await $`tar -xf ${join(rootOf(recovery.machine), archive)} -C ${backup} snapshot.db`;
     for (const name of ['certificates', 'generated.config.json']) {
       await cp(join(data, name), join(backup, name), { recursive: true });
     }
@@ -81,9 +78,7 @@ export const totalLoss: Scenario = {
             if (role === 'client-swarm') await handOverToken(cluster, 'host-1', host, 'worker');
           },
           options: ({ role }) =>
-            role === 'reattach' || role === 'client-swarm'
-              ? ['--swarm-token-file', '/root/swarm-token']
-              : [],
+            role === 'reattach' || role === 'client-swarm' ? ['--swarm-token-file', tokenFile] : [],
         },
         expected: {
           hosts: ['host-1', 'host-2', client.id],

@@ -4,7 +4,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, etcdctl, hostOf } from '../cluster.ts';
-import { act, fencing, type Operator, runScript, scriptOf } from '../operator.ts';
+import { applyScript, fencing, type Operator, runScript, scriptOf } from '../operator.ts';
 import {
   lose,
   prepare,
@@ -34,11 +34,11 @@ export const majorityReturns: Scenario = {
         before: async ({ role, host, path }, operator) => {
           if (role === 'start') {
             await returnHosts(stage, cluster, twoOfThree);
-            await proveSilent(stage, cluster);
+            await verifyNoWrites(stage, cluster);
             await lose(stage, cluster, twoOfThree);
             await reviveAgain(stage, operator, path);
           }
-          if (role === 'reattach' && host === 'host-2') await proveSilent(stage, cluster);
+          if (role === 'reattach' && host === 'host-2') await verifyNoWrites(stage, cluster);
         },
       },
     });
@@ -61,13 +61,13 @@ async function reviveAgain(stage: Stage, operator: Operator, path: string): Prom
     throw new Error(`phase 4 stopped without naming ${first.path}:\n${ran.output}`);
   }
   stage.note('phase 4 stops: Swarm has lost its managers again; phases 1 to 3 are run once more');
-  await act(operator, first.path, fencing(operator, first));
-  await act(operator, scriptOf(bundle, 'restore').path);
-  await act(operator, scriptOf(bundle, 'rewrite').path);
+  await applyScript(operator, first.path, fencing(operator, first));
+  await applyScript(operator, scriptOf(bundle, 'restore').path);
+  await applyScript(operator, scriptOf(bundle, 'rewrite').path);
 }
 
 /** No lost host's own etcd takes a write while both of them run. */
-async function proveSilent(stage: Stage, cluster: Cluster): Promise<void> {
+async function verifyNoWrites(stage: Stage, cluster: Cluster): Promise<void> {
   const until = Date.now() + secondsAlone * 1000;
   let asked = 0;
   while (Date.now() < until) {

@@ -2,7 +2,7 @@
 // decides. host-1 is lost, so the recovery host is host-2. Before, `plan init` has asked the running
 // cluster: its inventory makes the same bundle as the one by hand.
 
-import { proveInit } from '../learn.ts';
+import { verifyInit } from '../init-check.ts';
 import { compileBundle, inventoryOf } from '../operator.ts';
 import { lose, prepare, recover, type Scenario, servers } from '../stage.ts';
 
@@ -16,7 +16,7 @@ export const beforeTheIncident: Scenario = {
     const { cluster } = prepared;
     const inventory = inventoryOf(cluster, {}, {});
     const bundle = await compileBundle(cluster, inventory, 'bundle', 'host-2');
-    const learned = await proveInit(cluster, inventory, bundle, 'host-2');
+    const learned = await verifyInit(cluster, inventory, bundle, 'host-2');
     await lose(stage, cluster, ['host-1', 'host-3']);
     const outcome = await recover(stage, prepared, { bundle });
     return { ...outcome, proofs: [learned, ...outcome.proofs] };

@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto';
 import { type Cluster, hostOf } from '../cluster.ts';
 import { run } from '../machines.ts';
-import { act, followPlan, isExpected, scriptOf } from '../operator.ts';
+import { applyScript, followPlan, isExpected, scriptOf } from '../operator.ts';
 import {
   lose,
   prepare,
@@ -37,7 +37,7 @@ export const undo: Scenario = {
       });
       // From the token window of phase 3 on, databases can write.
       const drop = last === 'restore' ? [] : ['--drop-writes-since-restore'];
-      await act(operator, scriptOf(bundle, 'undo').path, drop);
+      await applyScript(operator, scriptOf(bundle, 'undo').path, drop);
       const after = await contents(cluster);
       if (before !== after) throw new Error(`undo after ${last}:\n${before}\n--\n${after}`);
       stage.note(`undone after ${last}`);

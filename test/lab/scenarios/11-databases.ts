@@ -7,18 +7,18 @@ import { installDatabases } from '../databases/install.ts';
 import {
   createPair,
   dynamic,
-  lastWords,
   loginsOf,
   type Pair,
+  readLastLogs,
   restartPatroni,
 } from '../databases/pair.ts';
 import { ageRaftIndex } from '../databases/raft-index.ts';
 import {
   firstWrite,
   isReadOnly,
-  proveNothingLost,
   type Sample,
   samplesBetween,
+  verifyNothingLost,
   type Watch,
   watchApi,
   watchDatabase,
@@ -84,7 +84,7 @@ export const databasesSurvive: Scenario = {
       const api = watchApi(prepared.cluster, hostOf(prepared.cluster, 'host-1'));
       const ofPhase4: string[] = [];
       const outcome = await recovery(stage, struck, {}, async () => {
-        ofPhase4.push(await proveClientsUntouched(struck), await proveLoggedInAnew(struck));
+        ofPhase4.push(await verifyClientsUntouched(struck), await verifyLoggedInAnew(struck));
       }).finally(api.stop);
       await watch.stop();
       const began = firstApply(outcome.operator);
@@ -103,8 +103,8 @@ export const databasesSurvive: Scenario = {
       const proofs = [
         ...outcome.proofs,
         ...ofPhase4,
-        proveSteady(watch.samples, writable, { from: phase3, until: ready }),
-        await proveNothingLost(pair, watch.samples),
+        verifySteady(watch.samples, writable, { from: phase3, until: ready }),
+        await verifyNothingLost(pair, watch.samples),
       ];
       return { ...outcome, proofs };
     });
@@ -124,7 +124,7 @@ export const databasesWithoutWindow: Scenario = {
       let hung = '';
       const outcome = await recovery(stage, struck, { tokenWindow: 0 }, async () => {
         await sleep(secondsWithout * 1000);
-        hung = await proveHung(struck);
+        hung = await verifyHung(struck);
         stage.note(`${hung}; restarting the database`);
         restarted = Date.now();
         await Promise.all(pair.instances.map((instance) => restartPatroni(instance)));
@@ -141,8 +141,8 @@ export const databasesWithoutWindow: Scenario = {
       const proofs = [
         ...outcome.proofs,
         `${hung}, until its Patroni was restarted`,
-        proveSteady(watch.samples, writable),
-        await proveNothingLost(pair, watch.samples),
+        verifySteady(watch.samples, writable),
+        await verifyNothingLost(pair, watch.samples),
       ];
       return { ...outcome, proofs };
     });
@@ -208,7 +208,7 @@ async function watched<T>(struck: Struck, work: () => Promise<T>): Promise<T> {
     return await work();
   } catch (error) {
     await struck.watch.stop();
-    const logs = await Promise.all(struck.pair.instances.map((one) => lastWords(one)));
+    const logs = await Promise.all(struck.pair.instances.map((one) => readLastLogs(one)));
     const message = error instanceof Error ? error.message : String(error);
     const last = struck.watch.samples.slice(-5).map((sample) => JSON.stringify(sample));
     throw new Error([...logs, '--- last seen of the database', ...last, message].join('\n'));
@@ -261,7 +261,7 @@ async function containerOf(host: Host): Promise<string> {
  * The clients' Control Planes are fresh and healthy soon after phase 4. A process that was without etcd
  * for long may have ended and been started again by Swarm; how many are those of before the loss is said.
  */
-async function proveClientsUntouched(struck: Struck): Promise<string> {
+async function verifyClientsUntouched(struck: Struck): Promise<string> {
   const { cluster } = struck.prepared;
   const ids = [...struck.containers.keys()];
   const began = Date.now();
@@ -278,7 +278,7 @@ async function proveClientsUntouched(struck: Struck): Promise<string> {
 }
 
 /** What the window is for: every instance has logged in to etcd again, by its own log. */
-async function proveLoggedInAnew({ pair, logins }: Struck): Promise<string> {
+async function verifyLoggedInAnew({ pair, logins }: Struck): Promise<string> {
   const names = pair.instances.map(({ host }) => host.id);
   let held = names;
   const none = async () => {
@@ -300,7 +300,7 @@ async function proveLoggedInAnew({ pair, logins }: Struck): Promise<string> {
  * by the restored one: of all requests the one for which etcd looks at no token (measured). Its
  * next look hangs, and it steps down for good.
  */
-async function proveHung({ pair, watch, logins }: Struck): Promise<string> {
+async function verifyHung({ pair, watch, logins }: Struck): Promise<string> {
   const now = await Promise.all(pair.instances.map(loginsOf));
   if (now.some((count, index) => count !== logins[index])) {
     throw new Error('an instance logged in again without a window: nothing is shown by this');
@@ -322,7 +322,7 @@ type Outage = { readonly from: number; readonly until: number };
  * From the first write on, no second without one. Only where a busy computer needs longer from phase 3
  * to phase 4 than Patroni tries again may its leader step down, and then until its next look after it.
  */
-function proveSteady(samples: readonly Sample[], writable: number, outage?: Outage): string {
+function verifySteady(samples: readonly Sample[], writable: number, outage?: Outage): string {
   const { retry_timeout, loop_wait } = dynamic;
   const excused = ({ at }: Sample): boolean =>
     outage !== undefined &&

@@ -8,7 +8,7 @@ import { loseAndRecover, type Scenario } from '../stage.ts';
 
 /** A line of the log, after which the script is killed. */
 const moments: readonly { readonly name: string; readonly after: RegExp }[] = [
-  { name: 'its data were set aside', after: /run: set_aside etcd/ },
+  { name: 'its data were set aside', after: /run: mv -T -- etcd .*\n.+/ },
   { name: 'its configuration was rewritten', after: /run: mv -T -- \S+ generated\.config\.json/ },
   { name: 'its service was started', after: /waiting for (the )?API of /i },
 ];

@@ -36,7 +36,7 @@ export const staleSurvivor: Scenario = {
       `${stage.name}-stale`,
       '/root/recovery-stale',
     );
-    const refused = await proveRefused(stage, operator, stale, fresh, revisions);
+    const refused = await verifyRefused(stage, operator, stale, fresh, revisions);
     const begun = await startRecovery(stage, cluster, { bundle: right });
     // The other three would return as in scenario 5.
     const ran = await begun.follow({
@@ -44,13 +44,13 @@ export const staleSurvivor: Scenario = {
     });
     return {
       ...ran,
-      proofs: [...refused, ...(await proveRecovered([stale, fresh], baseline.known))],
+      proofs: [...refused, ...(await verifyRecovered([stale, fresh], baseline.known))],
     };
   },
 };
 
 /** Both survivors vote in one cluster, and both have every key that was acknowledged. */
-async function proveRecovered(
+async function verifyRecovered(
   hosts: readonly Host[],
   known: ReadonlyMap<string, string>,
 ): Promise<readonly string[]> {
@@ -72,7 +72,7 @@ async function proveRecovered(
 }
 
 /** Phase 1 of the stale host's bundle stops without a change. */
-async function proveRefused(
+async function verifyRefused(
   stage: Stage,
   operator: Operator,
   stale: Host,

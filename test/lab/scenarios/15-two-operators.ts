@@ -1,9 +1,9 @@
 // Scenario 15: two survivors, two operators, two bundles compiled before the incident: one after the
 // other, and both in the same second. Never may two clusters accept writes.
 
-import { hostOf, membersOf } from '../cluster.ts';
+import { handOverToken, hostOf, membersOf, tokenFile } from '../cluster.ts';
 import {
-  act,
+  applyScript,
   type Bundle,
   changesOf,
   compileBundle,
@@ -11,13 +11,11 @@ import {
   inventoryOf,
   type Operator,
   runScript,
-  type Script,
   type ScriptRun,
   scriptOf,
   sendOperator,
 } from '../operator.ts';
 import {
-  handOverToken,
   lose,
   type Outcome,
   type Prepared,
@@ -41,7 +39,7 @@ export const twoOperatorsInTurn: Scenario = {
       const ran = await advance(first, 3);
       if (!finished(ran)) throw new Error(`${ran.path} ended with status ${ran.status}`);
       stage.note('the first operator has finished phase 4');
-      return [await proveRefused(second, 'host-1')];
+      return [await verifyRefused(second, 'host-1')];
     }),
 };
 
@@ -69,7 +67,7 @@ export const twoOperatorsTogether: Scenario = {
         if (!finished(ran)) throw new Error(`${ran.path} ended with ${ran.status}:\n${ran.output}`);
       }
       const since = Date.now();
-      const refused = await proveRefused(loser, kept);
+      const refused = await verifyRefused(loser, kept);
       const writable = watch.writableSince(since);
       if (writable.join() !== kept) throw new Error(`writable: ${writable.join() || 'no host'}`);
       const joined = await bringBack(winner, given);
@@ -139,36 +137,22 @@ async function advance(
   return last;
 }
 
-/**
- * The host that gave up has revived a Swarm of its own. So its script names the guide's way: it is removed,
- * and joins with the Swarm's token.
- */
+/** The host that gave up may have revived a Swarm of its own, so it needs the join token. */
 async function bringBack(winner: Operator, id: string): Promise<string> {
   const { bundle, cluster } = winner;
-  const [removal, join] = [scriptAbout(bundle, 'remove', id), scriptAbout(bundle, 'join', id)];
-  const reattachment = scriptAbout(bundle, 'reattach', id);
-  const ran = await runScript(winner, reattachment, ['--apply'], [78]);
-  if (!ran.output.includes(removal) || !ran.output.includes(join)) {
-    throw new Error(`the stop does not name ${removal} and ${join}:\n${ran.output}`);
-  }
-  await act(winner, removal);
   await handOverToken(cluster, hostIdOf(bundle), id, 'manager');
-  await act(winner, join, ['--swarm-token-file', '/root/swarm-token']);
+  await applyScript(winner, scriptOf(bundle, 'reattach', id).path, [
+    '--swarm-token-file',
+    tokenFile,
+  ]);
   const members = await membersOf(hostOf(cluster, hostIdOf(bundle)));
   const names = members.filter((one) => one.started && !one.learner).map((one) => one.name);
   if (!names.includes(id)) throw new Error(`${id} is no voter: ${names.join()}`);
   return `${id} votes in the cluster of ${hostIdOf(bundle)}`;
 }
 
-/** The path of the script of a role that is about a host. */
-function scriptAbout({ scripts }: Bundle, role: Script['role'], id: string): string {
-  const script = scripts.find((one) => one.role === role && one.subject === id);
-  if (script === undefined) throw new Error(`no script of role ${role} about ${id}`);
-  return script.path;
-}
-
 /** Phase 1 of the second operator stops, changes nothing and names the host of the first one. */
-async function proveRefused(operator: Operator, kept: string): Promise<string> {
+async function verifyRefused(operator: Operator, kept: string): Promise<string> {
   const first = scriptOf(operator.bundle, 'prepare');
   const ran = await runScript(operator, first.path, ['--apply', ...fencing(operator, first)], [78]);
   if (!ran.output.includes(kept)) throw new Error(`the stop does not name ${kept}:\n${ran.output}`);

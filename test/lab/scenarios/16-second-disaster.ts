@@ -34,13 +34,13 @@ export const secondDisaster: Scenario = {
     await lose(stage, cluster, twoOfThree);
     const { bundle } = first.operator;
     const outcome = await recover(stage, { cluster, baseline }, { bundle });
-    const proof = proveWorked(outcome.operator);
+    const proof = verifyWorked(outcome.operator);
     return { ...outcome, proofs: [proof, ...outcome.proofs] };
   },
 };
 
 /** Every script had something to do, and none was given the number of the incident. */
-function proveWorked(operator: Operator): string {
+function verifyWorked(operator: Operator): string {
   const idle = operator.runs.filter((ran) => changesOf(ran).length === 0);
   if (idle.length > 0) throw new Error(`did nothing: ${idle.map((ran) => ran.path).join(', ')}`);
   const given = operator.runs.flatMap((ran) => ran.options);

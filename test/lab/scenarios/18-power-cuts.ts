@@ -1,8 +1,8 @@
 // Scenario 18: the recovery host loses power at several moments of phase 1. Each time power comes
 // back and phase 1 is run again. No secret is on its disk, whatever the moment.
 
+import { verifyNoSecretsOnDisk } from '../checks.ts';
 import { hostOf } from '../cluster.ts';
-import { proveDiskSilent } from '../evidence.ts';
 import { powerCut } from '../machines.ts';
 import { fencing, runUntil } from '../operator.ts';
 import {
@@ -20,10 +20,10 @@ import {
  * the order in which runs that are interrupted there reach them.
  */
 const moments: readonly { readonly name: string; readonly after: RegExp }[] = [
+  { name: 'the snapshot had begun', after: /run: cp -a .*\n.+/ },
   { name: 'the revival of the Swarm had begun', after: /run: docker swarm init / },
   { name: 'the Swarm was revived', after: /run: docker service scale / },
-  { name: 'its container was ended', after: /run: stop_service .*\n.+/ },
-  { name: 'the snapshot had begun', after: /run: cp -a\S* .*\n.+/ },
+  { name: 'its container was stopped', after: /== 1\.3 Keep the other servers stopped/ },
 ];
 
 export const powerCuts: Scenario = {
@@ -47,7 +47,7 @@ export const powerCuts: Scenario = {
             await running.done;
             stage.note(`power cut after ${name}`);
             cuts.push(`power cut after ${name}: phase 1 was run again`);
-            cuts.push(await proveDiskSilent(hostOf(cluster, script.host), prepared.baseline));
+            cuts.push(await verifyNoSecretsOnDisk(hostOf(cluster, script.host), prepared.baseline));
             await returnHosts(stage, cluster, [script.host]);
           }
         },

@@ -25,7 +25,7 @@ export const packedTools: Scenario = {
     const outcome = await recover(stage, prepared, {
       operator,
       story: {
-        look: true,
+        dryRun: true,
         before: async (script) => {
           if (unpacked.has(script.host)) return;
           unpacked.add(script.host);
@@ -34,7 +34,7 @@ export const packedTools: Scenario = {
         },
       },
     });
-    const other = operator.runs.find(({ output }) => output.includes('tools of this host'));
+    const other = operator.runs.find(({ output }) => output.includes("using this host's tools"));
     if (other !== undefined) throw new Error(`${other.path} did not use the tools of its bundle`);
     const proof = `${unpacked.size} hosts, each with its own archive and without tools on its PATH`;
     return { ...outcome, proofs: [...outcome.proofs, proof] };

@@ -2,7 +2,16 @@
 
 import { copyFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { etcdctl, hostOf, mustAnswer, stackFileOf, writeKnown } from '../cluster.ts';
+import {
+  etcdctl,
+  handOverToken,
+  hostOf,
+  mustAnswer,
+  stackFile,
+  stackFileOf,
+  tokenFile,
+  writeKnown,
+} from '../cluster.ts';
 import { attempt, rootOf, run } from '../machines.ts';
 import {
   changesOf,
@@ -13,7 +22,6 @@ import {
   sendOperator,
 } from '../operator.ts';
 import {
-  handOverToken,
   lose,
   type Outcome,
   prepare,
@@ -72,7 +80,7 @@ async function otherPorts(stage: Stage): Promise<Outcome> {
   const changes = changesOf(ran);
   if (changes.length > 0) throw new Error(`it changed something first: ${changes[0]}`);
   await mustAnswer(cluster, hostOf(cluster, 'host-1'), 'GET', '/v1/hosts', [200]);
-  const why = ran.output.split('\n').find((line) => line.includes('STOP:')) ?? '';
+  const why = ran.output.split('\n').find((line) => line.includes('ERROR:')) ?? '';
   return {
     seconds: ran.seconds,
     logIns: 1,
@@ -106,7 +114,7 @@ async function newSwarm(stage: Stage): Promise<Recovered> {
   const prepared = await prepare(stage, servers(3));
   const { cluster } = prepared;
   const { machine } = hostOf(cluster, 'host-1');
-  const stackFile = '/root/stack.yml';
+  // Like the files in the Control Plane's documentation, this one has no version line.
   await writeFile(join(rootOf(machine), stackFile), stackFileOf(cluster));
   await lose(stage, cluster, twoOfThree);
   await run(machine, ['docker', 'swarm', 'leave', '--force']);
@@ -118,8 +126,7 @@ async function newSwarm(stage: Stage): Promise<Recovered> {
       before: async ({ role, host }) => {
         if (role === 'reattach') await handOverToken(cluster, 'host-1', host, 'manager');
       },
-      options: ({ role }) =>
-        role === 'reattach' ? ['--swarm-token-file', '/root/swarm-token'] : [],
+      options: ({ role }) => (role === 'reattach' ? ['--swarm-token-file', tokenFile] : []),
     },
     expected: { newSwarm: true },
   });

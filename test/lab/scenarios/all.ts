@@ -16,6 +16,10 @@ import { powerCuts } from './18-power-cuts.ts';
 import { freshest } from './19-freshest.ts';
 import { packedTools } from './22-packed-tools.ts';
 import { reported } from './24-reported.ts';
+import { sevenServers } from './27-seven-servers.ts';
+import { damagedSurvivor } from './28-damaged-survivor.ts';
+import { encryptedBackup } from './29-encrypted-backup.ts';
+import { ordinarySite } from './30-ordinary-site.ts';
 import { losses } from './losses.ts';
 
 const all: readonly Scenario[] = [
@@ -39,6 +43,10 @@ const all: readonly Scenario[] = [
   freshest,
   packedTools,
   ...reported,
+  sevenServers,
+  damagedSurvivor,
+  encryptedBackup,
+  ordinarySite,
 ];
 
 export const scenarios: readonly Scenario[] = [...all].sort(

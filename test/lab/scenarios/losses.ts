@@ -18,10 +18,10 @@ import {
   lose,
   loseAndRecover,
   type Outcome,
-  olderWay,
   prepare,
   type Recovered,
   recover,
+  removeAndJoin,
   returnHosts,
   type Scenario,
   type Stage,
@@ -52,14 +52,14 @@ export const losses: readonly Scenario[] = [
     title: '3 servers, 2 lost, both return with their disks: reattached',
     generation: '0.9',
     extra: true,
-    run: (stage) => loseAndRecover(stage, { ...withDatabase, late: true, story: { look: true } }),
+    run: (stage) => loseAndRecover(stage, { ...withDatabase, late: true, story: { dryRun: true } }),
   },
   {
     name: '1-older',
     title: '3 servers, 2 lost, both return, older generation: removed and joined',
     generation: '0.6',
     extra: true,
-    run: (stage) => loseAndRecover(stage, { story: olderWay(twoOfThree) }),
+    run: (stage) => loseAndRecover(stage, { story: removeAndJoin(twoOfThree) }),
   },
   {
     name: '4',
@@ -80,7 +80,7 @@ export const losses: readonly Scenario[] = [
     title: '5 servers, 3 lost, 2 clients, 1 lost, older generation: removed and joined',
     generation: '0.6',
     extra: true,
-    run: (stage) => loseThree(stage, olderWay(['host-2', 'host-3', 'host-4', 'host-5'])),
+    run: (stage) => loseThree(stage, removeAndJoin(['host-2', 'host-3', 'host-4', 'host-5'])),
   },
   {
     name: '6',
@@ -139,7 +139,7 @@ async function loseThree(stage: Stage, story: NonNullable<Trial['story']>): Prom
       ...story,
       before: async ({ role }, { cluster }) => {
         if (role !== 'reattach' || stage.controlPlane.name === 'stand-in') return;
-        works = await proveWorks(cluster, 'client-1');
+        works = await verifyWorks(cluster, 'client-1');
       },
     },
   });
@@ -151,7 +151,7 @@ async function loseThree(stage: Stage, story: NonNullable<Trial['story']>): Prom
  * that it has no image. A client that phase 4 did not restart gives none: after a restore it is healthy and
  * gets no work (measured with 0.9.0, for 90 s).
  */
-async function proveWorks(cluster: Cluster, client: string): Promise<string> {
+async function verifyWorks(cluster: Cluster, client: string): Promise<string> {
   const spec = { database_name: 'app', port: 5432, nodes: [{ name: 'n1', host_ids: [client] }] };
   const first = hostOf(cluster, 'host-1');
   const began = Date.now();

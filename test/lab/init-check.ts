@@ -1,4 +1,4 @@
-// A running cluster -> the inventory that `plan init` writes, which makes the bundle of the one by hand.
+// Verifies that `plan init` on a running cluster yields the same bundle as a written inventory.
 
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ type Values = Record<string, unknown>;
  *
  * @returns the proof in words.
  */
-export async function proveInit(
+export async function verifyInit(
   cluster: Cluster,
   byHand: unknown,
   bundle: Bundle,

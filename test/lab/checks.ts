@@ -1,4 +1,4 @@
-// Turns a recovered cluster into a list of proofs, each of which may fail, asked of every machine.
+// The checks that run against every machine after a recovery.
 
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -51,7 +51,7 @@ export type Expectation = {
 export type Proof = string;
 
 /** Runs every proof; throws one error that lists all that failed. */
-export async function proveRecovered(
+export async function verifyRecovered(
   operator: Operator,
   baseline: Baseline,
   files: ReadonlyMap<string, readonly FileMark[]>,
@@ -63,27 +63,29 @@ export async function proveRecovered(
   const recovery = recoveryHostOf(operator);
   const proofs: Proof[] = [];
   const failures: string[] = [];
-  const check = async (name: string, look: () => Promise<string>): Promise<void> => {
+  const check = async (name: string, verify: () => Promise<string>): Promise<void> => {
     try {
-      proofs.push(`${name}: ${await look()}`);
+      proofs.push(`${name}: ${await verify()}`);
     } catch (error) {
       failures.push(`${name}: ${error instanceof Error ? error.message : String(error)}`);
     }
   };
-  await check('hosts healthy, asked of each', () => provesHealthy(cluster, hosts));
+  await check('hosts healthy, asked of each', () => verifyHealthy(cluster, hosts));
   for (const host of hosts) {
     await check(`known data from ${host.id}`, () =>
-      provesKnown(host, recovery, baseline, expected),
+      verifyKnown(host, recovery, baseline, expected),
     );
   }
-  await check('one cluster, its voters', () => provesMembers(hosts, baseline));
-  await check('services as before', () => provesServices(cluster, recovery, baseline, expected));
+  await check('one cluster, its voters', () => verifyMembers(hosts, baseline));
+  await check('services as before', () => verifyServices(cluster, recovery, baseline, expected));
   for (const host of hosts) {
-    await check(`listeners on ${host.id}`, () => provesListeners(host, baseline));
+    await check(`listeners on ${host.id}`, () => verifyListeners(host, baseline));
     if (expected.replaced?.includes(host.id) !== true) {
-      await check(`files of ${host.id}`, () => provesKept(host, files.get(host.id) ?? []));
+      await check(`files of ${host.id}`, () => verifyKept(host, files.get(host.id) ?? []));
     }
-    await check(`no secret in files of ours on ${host.id}`, () => provesSilence(host, baseline));
+    await check(`no secret in files of ours on ${host.id}`, () =>
+      verifyNoSecretsInFiles(host, baseline),
+    );
   }
   if (expected.databasesChanged !== true) {
     await check('databases', async () => {
@@ -92,17 +94,17 @@ export async function proveRecovered(
       return `${now.split(' ')[0]} as before, to the byte`;
     });
   }
-  if (failures.length > 0) throw new Error(`not proved:\n${failures.join('\n')}`);
+  if (failures.length > 0) throw new Error(`failed checks:\n${failures.join('\n')}`);
   return proofs;
 }
 
-async function provesHealthy(cluster: Cluster, hosts: readonly Host[]): Promise<string> {
+async function verifyHealthy(cluster: Cluster, hosts: readonly Host[]): Promise<string> {
   const ids = hosts.map((host) => host.id);
   for (const host of hosts) await waitHealthy(cluster, host, ids, 60);
   return `${ids.length} hosts fresh and healthy`;
 }
 
-async function provesKnown(
+async function verifyKnown(
   host: Host,
   recovery: Host,
   baseline: Baseline,
@@ -131,7 +133,7 @@ async function knownFrom(host: Host, recovery: Host): Promise<ReadonlyMap<string
   return new Map(pairs);
 }
 
-async function provesMembers(hosts: readonly Host[], baseline: Baseline): Promise<string> {
+async function verifyMembers(hosts: readonly Host[], baseline: Baseline): Promise<string> {
   const servers = hosts.filter((host) => host.mode === 'server');
   const wanted = servers.map((host) => host.id).sort();
   const ids = new Set<string>();
@@ -151,7 +153,7 @@ async function provesMembers(hosts: readonly Host[], baseline: Baseline): Promis
   return `${wanted.join(', ')}; cluster ${[...ids].join()} (new), revision grown`;
 }
 
-async function provesServices(
+async function verifyServices(
   cluster: Cluster,
   manager: Host,
   baseline: Baseline,
@@ -191,7 +193,7 @@ function withoutMark(spec: ServiceSpec): ServiceSpec {
   const added = 'PGEDGE_ETCD_MODE=server';
   const { 'plan.recovery.env': mark, ...labels } = spec.labels;
   const environment = spec.environment.filter((one) => one !== added);
-  const mounts = spec.mounts.filter((source) => !/\/plan-recovery\/[^/]+\/cleared$/u.test(source));
+  const mounts = spec.mounts.filter((source) => !/\/plan-recovery\/joined\/[^/]+$/u.test(source));
   if (
     mark === undefined ||
     environment.length === spec.environment.length ||
@@ -202,7 +204,7 @@ function withoutMark(spec: ServiceSpec): ServiceSpec {
   return { ...spec, labels, environment, mounts, restartDelay: Number.parseInt(mark, 10) * 1e9 };
 }
 
-async function provesListeners(host: Host, baseline: Baseline): Promise<string> {
+async function verifyListeners(host: Host, baseline: Baseline): Promise<string> {
   const before = baseline.ports.get(host.id) ?? [];
   // Swarm's own port opens again when the node is a manager again, which takes its time.
   const missingIn = (places: readonly string[]) =>
@@ -222,9 +224,9 @@ async function provesListeners(host: Host, baseline: Baseline): Promise<string> 
 
 /**
  * Each file that was there before is there still: as itself somewhere, or as the same content. Only the
- * seal of phase 1 is renewed.
+ * phase 1 checkpoint is rewritten.
  */
-async function provesKept(host: Host, before: readonly FileMark[]): Promise<string> {
+async function verifyKept(host: Host, before: readonly FileMark[]): Promise<string> {
   const now = await dataFiles(host);
   const identities = new Set(now.map((file) => file.identity));
   const contents = new Set(now.map((file) => file.sha256).filter((sum) => sum !== null));
@@ -240,46 +242,46 @@ async function provesKept(host: Host, before: readonly FileMark[]): Promise<stri
 
 /** Folders and files of a recovery that hold the product's own secrets, or an etcd database. */
 const productOwned =
-  /(^|\/)(before|copy|half|new|undone|half-joined-\d+)\/|\/(generated\.config\.json|config)$|\.db$/;
+  /(^|\/)(before|copy|half|new|undone|half-joined-\d+)\/|\/(generated\.config\.json|config)$|\.(db|tar)$/;
 
 /** Where the owner of a machine, and a script in a hurry, could have left a file. */
 const ordinaryFolders = ['etc', 'home', 'mnt', 'opt', 'root', 'srv', 'var/log', 'var/tmp'];
 
 /** A machine without power: no secret is on its disk, apart from the product's and Docker's files. */
-export async function proveDiskSilent(host: Host, baseline: Baseline): Promise<Proof> {
+export async function verifyNoSecretsOnDisk(host: Host, baseline: Baseline): Promise<Proof> {
   if (host.machine.power.pid !== null) throw new Error(`${host.id} is on`);
-  let looked = Number.parseInt(await provesSilence(host, baseline), 10);
+  let scanned = Number.parseInt(await verifyNoSecretsInFiles(host, baseline), 10);
   for (const folder of ordinaryFolders) {
-    looked += await silentBelow(join(rootOf(host.machine), folder), baseline.secrets);
+    scanned += await scanForSecrets(join(rootOf(host.machine), folder), baseline.secrets);
   }
-  return `no secret on the disk of ${host.id} after the power cut: ${looked} files read`;
+  return `no secret on the disk of ${host.id} after the power cut: ${scanned} files read`;
 }
 
-async function provesSilence(host: Host, baseline: Baseline): Promise<string> {
+async function verifyNoSecretsInFiles(host: Host, baseline: Baseline): Promise<string> {
   const secrets = [...baseline.secrets, (await credentialsOf(host)).password];
   const folder = join(rootOf(host.machine), host.dataDirectory, 'plan-recovery');
-  return `${await silentBelow(folder, secrets)} files read`;
+  return `${await scanForSecrets(folder, secrets)} files read`;
 }
 
 /** How many files were read. */
-async function silentBelow(folder: string, secrets: readonly string[]): Promise<number> {
+async function scanForSecrets(folder: string, secrets: readonly string[]): Promise<number> {
   const paths = await readdir(folder, { recursive: true, withFileTypes: true }).catch(() => []);
-  let looked = 0;
+  let scanned = 0;
   for (const entry of paths) {
     const path = join(entry.parentPath, entry.name);
     if (!entry.isFile() || productOwned.test(path.slice(folder.length))) continue;
     const text = await readFile(path, 'utf8');
     if (secrets.some((secret) => text.includes(secret))) throw new Error(`a secret in ${path}`);
-    looked += 1;
+    scanned += 1;
   }
-  return looked;
+  return scanned;
 }
 
 /** Phase 1 has stated a revision up to which nothing is lost; so everything acknowledged by then is there. */
-export function proveLoss(operator: Operator, baseline: Baseline, expected: Expectation): Proof {
+export function verifyLoss(operator: Operator, baseline: Baseline, expected: Expectation): Proof {
   const { path } = scriptOf(operator.bundle, 'prepare');
   const ran = operator.runs.filter((one) => one.path === path).map(({ output }) => output);
-  const stated = [...ran.join('\n').matchAll(/ {2}(The snapshot has revision (\d+).*)/gu)].at(-1);
+  const stated = [...ran.join('\n').matchAll(/(Data loss: .* after revision (\d+).*)/gu)].at(-1);
   if (stated === undefined) throw new Error('phase 1 stated no revision');
   const [, text, revision] = stated;
   if (Number(revision) < baseline.revision) {
@@ -289,14 +291,8 @@ export function proveLoss(operator: Operator, baseline: Baseline, expected: Expe
   return `stated beforehand: ${text}; measured: ${lost} acknowledged keys lost`;
 }
 
-/**
- * Runs every script that has run once more: it must say done and change nothing. With two voters phase 8
- * is not done, and looks again.
- */
-export async function proveSecondRuns(
-  operator: Operator,
-  { leftAlone = [] }: Expectation,
-): Promise<Proof> {
+/** Reruns every script that was applied. None may change anything. */
+export async function verifySecondRuns(operator: Operator): Promise<Proof> {
   const paths = [...new Set(operator.runs.map((ran) => ran.path))];
   const firstRuns = [...operator.runs];
   const servers = serversOf(operator.cluster).filter((host) => host.machine.power.pid !== null);
@@ -309,8 +305,7 @@ export async function proveSecondRuns(
     operator.bundle.scripts.some((one) => one.path === path && one.when === 'if-needed');
   for (const path of paths) {
     const ran = await runScript(operator, path, ['--apply'], mayRefuse(path) ? [0, 78] : [0]);
-    const looksAgain = leftAlone.length > 0 && path === scriptOf(operator.bundle, 'verify').path;
-    const changes = looksAgain ? [] : changesOf(ran);
+    const changes = changesOf(ran);
     if (changes.length > 0) again.push(`${path} changes again: ${changes.join('; ')}`);
   }
   const after = watched === undefined ? '' : JSON.stringify(await membersOf(watched));
@@ -321,14 +316,14 @@ export async function proveSecondRuns(
 }
 
 /** No secret in any program's arguments, nor in what the scripts said. */
-export function proveNoSecretShown(
+export function verifyNoSecretShown(
   operator: Operator,
   baseline: Baseline,
   recording: Recording,
 ): Proof {
   const shown = linesWith(recording, baseline.secrets);
   if (shown.length > 0) throw new Error(`a secret in arguments: ${shown[0]?.slice(0, 200)}`);
-  for (const ran of operator.runs) {
+  for (const ran of operator.history) {
     if (baseline.secrets.some((secret) => ran.output.includes(secret))) {
       throw new Error(`${ran.path} printed a secret`);
     }
