@@ -1,105 +1,150 @@
 # shellcheck shell=bash
-# shellcheck disable=SC2034  # the cases use them
-# What the cases of scripts and of hazards share: the bundle that most of them use, the worlds in which
-# several begin, and what is expected of a script that stops.
+# shellcheck disable=SC2034  # the tests use these variables
+# What the script and hazard tests share: the most used bundle, common starting points, and assertions on a script's run.
 load ../scripts/world
 
 three='three-servers-two-lost'
+five='five-servers-and-clients'
 prepare="${three}/01-prepare-on-host-1.sh"
 restore="${three}/02-restore-on-host-1.sh"
 rewrite="${three}/03-rewrite-on-host-1.sh"
 start="${three}/04-start-on-host-1.sh"
 reattach="${three}/05-reattach-on-host-2.sh"
-last="${three}/06-reattach-on-host-3.sh"
 verify="${three}/07-verify-on-host-1.sh"
 remove="${three}/if-needed/01-remove-host-2-on-host-1.sh"
 join="${three}/if-needed/03-join-on-host-2.sh"
+undo="${three}/undo/undo-on-host-1.sh"
+fenced=(--fenced 'host-2,host-3')
 data='data/pgedge/control-plane'
 
 teardown() {
   end_world
 }
 
-# ---- places
+# ---- paths and state
 
-# here [NAME]: the data directory of host-1, or what is in it.
+# data_path HOST [NAME] prints the host's data directory, or a path in it.
+data_path() {
+  printf '%s\n' "${WORLD}/disk/$1$(<"${WORLD}/state/host/$1/data")${2:+/$2}"
+}
+
+# here [NAME] is data_path for host-1.
 here() {
   printf '%s\n' "${WORLD}/disk/host-1/${data}${1:+/$1}"
 }
 
-# state_of HOST [INCIDENT]: the folder of the recovery acme-host-1 on that host.
-state_of() {
-  printf '%s\n' "${WORLD}/disk/$1/${data}/plan-recovery"/acme-host-1-*-"${2:-1}"
+# run_dir HOST [NUMBER] prints the directory of that recovery on the host.
+run_dir() {
+  printf '%s\n' "$(data_path "$1" plan-recovery)"/*-????????????-"${2:-1}"
 }
 
-# ---- worlds
-
-# host_2_returns: the recovery host serves, and host-2 is switched on.
-host_2_returns() {
-  world_for "${three}" 05-reattach-on-host-2.sh
+get_state() {
+  cat -- "${WORLD}/state/$1"
 }
 
-# one_back: host-2 is back, host-3 has never returned.
-one_back() {
-  bundle="${three}"
+# get_revision FILE prints the revision of a fake snapshot or database.
+get_revision() {
+  sed -n 's/^revision=//p' -- "$1"
+}
+
+# ---- starting points
+
+# world_before BUNDLE/SCRIPT builds the world in which that script is the next one.
+world_before() {
+  local name
+  name=$(bundle_of "$1")
+  world_for "${name}" "${1#"${name}/"}"
+}
+
+# world_after BUNDLE/SCRIPT builds the world in which that script has just been applied.
+world_after() {
+  local -a earlier
+  bundle=$(bundle_of "$1")
   plan="${GENERATED}/${bundle}/plan.json"
-  play 01-prepare-on-host-1.sh 02-restore-on-host-1.sh 03-rewrite-on-host-1.sh \
-    04-start-on-host-1.sh 05-reattach-on-host-2.sh
+  mapfile -t earlier < <(way_to "$1")
+  play "${earlier[@]}" "${1#"${bundle}/"}"
 }
 
-# one_removed: as one_back, and host-3 is removed.
-one_removed() {
-  one_back
-  kept one_removed_last
+# host-2 has been reattached, and host-3 has been removed.
+world_with_two_voters() {
+  world_after "${reattach}"
+  kept applied "${three}/if-needed/02-remove-host-3-on-host-1.sh"
 }
 
-one_removed_last() {
-  applied "${three}/if-needed/02-remove-host-3-on-host-1.sh"
-}
+# ---- events
 
-# the_others_are_lost HOST...: these hosts lose their power, and the one that is left has no quorum.
-the_others_are_lost() {
+lose_hosts() {
   local host
-  for host in "$@"; do
-    in_world switched_off "${host}"
-    set_state "host/${host}/swarm" leaderless
-  done
-  set_state host/host-1/swarm leaderless
-  set_state host/host-1/cp noquorum
-  set_state host/host-1/old-runs yes
-  # Its etcd has written until then.
-  touch -d '+1 hour' "$(here etcd/member/snap/db)"
+  for host in "$@"; do switch_off "${host}"; done
 }
 
-# ---- a script that stops
+# set_control_plane HOST STATE powers the host on, with its Control Plane in a state of world/cluster.bash.
+set_control_plane() {
+  set_state "host/$1/power" on
+  set_state "host/$1/cp" "$2"
+  set_state "host/$1/api" up
+}
 
-# refused STATUS SENTENCE BUNDLE/SCRIPT: acted on with what an operator adds, it stops with that sentence and
-# has changed nothing. A look makes the same checks.
+# stop_container HOST ends the host's Control Plane, and Swarm has not started it again.
+stop_container() {
+  set_state "host/$1/cp" off
+  set_state "host/$1/container" ''
+}
+
+# add_member CLUSTER NUMBER [started|unstarted] [IS_LEARNER] lists host-NUMBER as an etcd member.
+add_member() {
+  printf '%015d|%s|host-%s|https://192.168.104.%s:2380|https://192.168.104.%s:2379|%s\n' \
+    "$2" "${3:-started}" "$2" "$2" "$2" "${4:-false}" >>"${WORLD}/state/members/$1"
+}
+
+uninstall() {
+  [[ -d "${WORLD}/bin" ]] || cp -a -- "${WORLD_SUITE}/bin" "${WORLD}/bin"
+  rm -- "${WORLD}/bin/$1"
+}
+
+clear_faults() {
+  rm -f -- "${WORLD}"/faults/*
+}
+
+clear_journal() {
+  : >"${WORLD}/journal"
+}
+
+# ---- running a script
+
+# refused STATUS MESSAGE BUNDLE/SCRIPT: with --apply and the usual options, it reports that error and changes nothing.
 refused() {
   options_for "$3"
   refused_with "$@" "${OPTIONS_FOR[@]}"
 }
 
-# refused_with STATUS SENTENCE BUNDLE/SCRIPT [OPTION...]: as refused, with these options alone.
+# refused_with STATUS MESSAGE BUNDLE/SCRIPT [OPTION...] is like refused, with exactly these options.
 refused_with() {
   fingerprint >"${WORLD}/tmp/before"
-  : >"${WORLD}/journal"
-  run_script "$3" --apply "${@:4}"
-  assert_refuses "$1" "$2"
-  assert_output --partial '  do: '
+  fails "$@"
   assert_equal "$(changes)" ''
   assert_unchanged "${WORLD}/tmp/before"
+}
+
+# fails STATUS MESSAGE BUNDLE/SCRIPT [OPTION...]: with --apply, it reports that error and a fix, possibly part-way.
+fails() {
+  clear_journal
+  : >"${WORLD}/oversleep"
+  run_script "$3" --apply "${@:4}"
+  rm -- "${WORLD}/oversleep"
+  assert_refuses "$1" "$2"
+  assert_output --partial '  Fix: '
   assert_sound
 }
 
-# allowed BUNDLE/SCRIPT [OPTION...]: a look passes all checks.
+# allowed BUNDLE/SCRIPT [OPTION...]: the dry run passes.
 allowed() {
   run_script "$1" "${@:2}"
   assert_ended 3
   assert_sound
 }
 
-# applied BUNDLE/SCRIPT [OPTION...]: it does its work.
+# applied BUNDLE/SCRIPT [OPTION...]: with --apply, it succeeds.
 applied() {
   run_script "$1" --apply "${@:2}"
   assert_ended 0
@@ -107,7 +152,66 @@ applied() {
   settle
 }
 
+# already_done BUNDLE/SCRIPT [OPTION...]: with --apply, it finds nothing to do.
+already_done() {
+  clear_journal
+  applied "$@"
+  assert_output --partial 'Already done. Next: '
+  assert_equal "$(changes)" ''
+}
+
+# recover HOST [OPTION...] powers the host on, and runs the recover.sh of the world's bundle there.
+recover() {
+  switch_on "$1"
+  run on_machine "$1" "${GENERATED}/${bundle}/recover.sh" "${@:2}"
+  settle
+}
+
+# recovered HOST MESSAGE [OPTION...]: recover.sh --yes succeeds there, and its last line has that message.
+recovered() {
+  recover "$1" --yes "${@:3}"
+  assert_ended 0
+  [[ "${lines[-1]}" == *"$2"* ]] || fail "the last line does not contain '$2': ${output}"
+  assert_sound
+}
+
+# run_function BUNDLE/SCRIPT CODE runs the code in place of the script's preflight checks. Only its stdout is kept.
+run_function() {
+  find_script "$1"
+  {
+    head -n -1 -- "${SCRIPT}"
+    printf 'preflight() {\n%s\nexit\n}\nmain 3>/dev/null\n' "$2"
+  } >"${WORLD}/tmp/function.sh"
+  run on_machine "${HOST}" "${WORLD}/tmp/function.sh"
+}
+
+# ---- assertions
+
+assert_fix() {
+  grep -F '  Fix: ' <<<"${output}" | grep -qF -- "$1" || fail "the fix does not contain '$1': ${output}"
+}
+
+# assert_voters HOST...: these are exactly the members of the restored cluster, and all of them vote.
+assert_voters() {
+  assert_equal "$(members_now | cut -d '|' -f 1,2,5 | sort)" "$(printf 'started|%s|false\n' "$@")"
+}
+
+save_data_tree() {
+  data_tree "$1" >"${BATS_TEST_TMPDIR}/tree-$1"
+}
+
+# The host's disk is as save_data_tree found it, apart from plan-recovery/.
+assert_same_data_tree() {
+  data_tree "$1" | diff "${BATS_TEST_TMPDIR}/tree-$1" -
+}
+
+# Prints everything about the services and nodes that a recovery changes temporarily.
+get_swarm_settings() (
+  cd "${WORLD}/state" || return
+  grep -r '' service node --include={env,mounts,labels,delay,mark} | sort
+)
+
 # assert_file_contains FILE TEXT
 assert_file_contains() {
-  grep -qF -- "$2" "$1" || fail "$1 does not hold: $2"
+  grep -qF -- "$2" "$1" || fail "$1 does not contain: $2"
 }
