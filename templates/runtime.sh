@@ -82,14 +82,14 @@ enter_data_dir() {
 
 # Nothing is written to disk until the preflight checks have passed.
 start_log() {
-  local arguments="$1"
+  local given_options="$1"
   if [[ ! -d "${DATA_DIR}" ]]; then
     mkdir -p -- "${DATA_DIR}"
     enter_data_dir
   fi
   mkdir -p -- plan-recovery
   LOG_FILE="${DATA_DIR}/plan-recovery/log"
-  log "All checks passed: ${arguments}"
+  log "All checks passed: ${given_options}"
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}"
 }
 

@@ -29,6 +29,7 @@ load_checkpoint() {
     die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
+  debug "Continuing recovery ${RECOVERY_ID}"
   require_matching_incident
 }
 

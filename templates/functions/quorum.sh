@@ -96,7 +96,7 @@ require_valid_fenced_option() {
   local fenced="${OPTIONS[--fenced]:-}"
   local host
   for host in ${fenced//,/ }; do
-    if ! is_one_of "${host}" "${OTHER_SERVERS[@]}"; then
+    if [[ "${host}" == "${HOST}" ]] || ! is_listed "${host}" "${OTHER_SERVERS[*]} ${BACKUP_VOTERS}"; then
       die 64 "--fenced names ${host}, which is not one of the other servers" "choose from: ${OTHER_SERVERS[*]}"
     fi
   done

@@ -16,7 +16,7 @@ require_recoverable_host() {
 #   restored   nothing, because phase 2 has already put a snapshot in place
 select_source() {
   local planned_source="$1" planned_file="$2" planned_sha256="$3"
-  SOURCE='local' BACKUP_FILE='' CREDENTIALS_DIR="${DATA_DIR}"
+  SOURCE='local' BACKUP_FILE='' BACKUP_VOTERS='' CREDENTIALS_DIR="${DATA_DIR}"
   if is_data_set_aside; then
     SOURCE='restored'
     require_same_source
@@ -71,8 +71,8 @@ require_checksum() {
   fi
 }
 
-# Verifies BACKUP_FILE and sets BACKUP_REVISION. An archive of this host also supplies the credentials, because
-# those are certain to match its snapshot.
+# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. An archive of this host also supplies the
+# credentials, because those are certain to match its snapshot.
 load_backup() {
   local directory="${SCRATCH}/backup"
   local summary backup_host backup_ca own_ca
@@ -81,6 +81,7 @@ load_backup() {
   open_backup "${BACKUP_FILE}" "${directory}"
   summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
   read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
+  BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
 
   if own_ca=$(get_ca_fingerprint certificates/ca.crt 2>/dev/null) && [[ "${own_ca}" != "${backup_ca}" ]]; then
     die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
@@ -97,6 +98,7 @@ require_usable_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then require_free_space "${BACKUP_FILE}" 2; fi
   if [[ "${SOURCE}" == 'backup' ]]; then
     require_highest_revision "${BACKUP_REVISION}"
+    require_backup_voters_fenced
     report_backup_loss
   elif [[ "${SOURCE}" == 'local' ]]; then
     require_local_data
@@ -105,6 +107,17 @@ require_usable_source() {
       require_highest_revision "${REVISION_OF["${HOST}"]}"
     fi
   fi
+}
+
+# Either the bundle or the backup is out of date, and no member is left to say which.
+require_backup_voters_fenced() {
+  local voter
+  for voter in ${BACKUP_VOTERS}; do
+    if ! is_listed "${voter}" "${SERVERS[*]} ${OPTIONS[--fenced]:-}"; then
+      die 78 "${voter} was a voting member when the backup was taken, but is not in this bundle's inventory" \
+        "use a current bundle; or, if ${voter} is off for good, add --fenced ${voter}"
+    fi
+  done
 }
 
 require_local_data() {

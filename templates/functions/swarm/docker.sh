@@ -29,13 +29,13 @@ get_docker_info() {
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
 }
 
-get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}" "$@"; }
+get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints the newest container of this host's service as JSON, or nothing if there is none.
 get_latest_container() {
   local id container
   for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
-    id=$(get_containers --all --latest)
+    id=$(docker ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
     if [[ -z "${id}" ]]; then return; fi
     if container=$(docker_once inspect "${id}" 2>&1); then
       jq -c '.[0]' <<<"${container}"
@@ -67,8 +67,8 @@ probe_swarm_leader() {
 }
 
 require_swarm_leader() {
-  local fix="${1:-start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again}"
   if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die 75 'the Swarm has no leader, or Docker does not answer' "${fix}"
+    die 75 'the Swarm has no leader, or Docker does not answer' \
+      'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
   fi
 }

@@ -75,7 +75,7 @@ join_swarm() {
     '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
     <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker swarm leave --force; fi
-  run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_HOST#unix://}" -H 'Content-Type: application/json' \
+  run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   if [[ -s "${SCRATCH}/output" ]]; then
     die 78 "could not join the Swarm at ${RECOVERY_SWARM}: $(<"${SCRATCH}/output")" \

@@ -37,7 +37,9 @@ has_data_dir_among() {
 
 require_service_stopped() {
   local replicas state
-  require_swarm_leader "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die 75 'the Swarm has no leader, or Docker does not answer' "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  fi
   replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
   state=$(get_service_state)
   if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
@@ -141,7 +143,7 @@ probe_remote_hold() {
   if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
 }
 
-# The mark tells other hosts, and their backup timers, that a recovery is in progress. It is a node label.
+# The mark tells other hosts that a recovery is in progress. It is a node label.
 set_recovery_mark() {
   local node
   node=$(get_docker_info .Swarm.NodeID)

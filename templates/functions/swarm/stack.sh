@@ -5,7 +5,7 @@ require_stack_source() {
   find_stack_source "${file}"
   if [[ ! -s "${STACK_SOURCE}" ]]; then
     die 78 "${reason}, and there is no stack file to deploy" "copy it to ${file}, then run this script again"
-  elif grep -qE '^[^#]*[^$#]\$(\{\w+\}|[A-Za-z_])' -- "${STACK_SOURCE}"; then
+  elif grep -qE '^[^#]*[^$#][$](\{\w+\}|[A-Za-z_])' -- "${STACK_SOURCE}"; then
     die 78 'the stack file uses environment variables, which this script does not inherit' \
       "save it with their values as ${file}, then run this script again"
   fi
