@@ -23,11 +23,6 @@ run() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-exit_already_done() {
-  info "Already done. Next: ${NEXT}"
-  exit 0
-}
-
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
   local status="$1" line="$2"

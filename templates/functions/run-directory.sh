@@ -17,6 +17,11 @@ set_marker() {
 
 is_abandoned() { has_marker undone || has_marker superseded; }
 
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
 exit_if_done() {
   if has_marker "${SELF##*/}.done"; then exit_already_done; fi
 }

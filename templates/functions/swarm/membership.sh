@@ -49,7 +49,7 @@ get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
 require_swarm_token() {
   local role="$1"
-  local file="${OPTIONS[--swarm-token-file]:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token -q ${role}"
+  local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token -q ${role}"
   SWARM_TOKEN=''
   if is_dry_run && [[ "${file:--}" == '-' || -p "${file}" ]]; then
     info "You will need the Swarm's join token. To get it, ${how}"

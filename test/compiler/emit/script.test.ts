@@ -1,93 +1,123 @@
 import { expect, test } from 'vitest';
-import { readFunctions } from '../../../compiler/emit/scripts/functions.ts';
-import { loadTemplates } from '../../../compiler/emit/templates.ts';
+import { parseFunctions, selectFunctions } from '../../../compiler/emit/scripts/functions.ts';
+import { getOptionSyntax } from '../../../compiler/emit/scripts/header.ts';
 import { withDigest } from '../../../compiler/plan/digest.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
 import { planOf, scriptTexts, type World } from '../world.ts';
 
-const templates = loadTemplates();
 const three: World = { servers: ['alive', 'returning', 'returning'] };
+const everyRole: World = { servers: ['alive', 'lost', 'replaced'], clients: ['alive', 'replaced'] };
 
-function script(plan: Plan, path: string): string {
+function getScript(plan: Plan, path: string): string {
   return scriptTexts(plan).get(path) ?? '';
 }
 
-/** The lines between two marks, without them. */
-function between(text: string, from: string, to: string): string {
-  const start = text.indexOf(from) + from.length;
-  return text.slice(start, text.indexOf(to, start));
+function getSharedPart(text: string): string {
+  return text.slice(text.indexOf('# ---- functions'));
 }
 
-test('a script names the values it reads and no others', () => {
-  const world: World = { servers: ['alive', 'lost', 'replaced'], clients: ['alive', 'replaced'] };
-  for (const [path, text] of scriptTexts(planOf(world))) {
-    const named = [...text.matchAll(/^readonly (?:-a )?([A-Z_]+)=/gmu)].map(([, name]) => name);
-    const read = new Set([...text.matchAll(/\$\{[#!]?([A-Z_]+)/gu)].map(([, name]) => name));
-    expect([path, named.filter((name) => !read.has(name))]).toEqual([path, []]);
+test('functions are reached through calls and bare arguments, never through text', () => {
+  const library = parseFunctions(`
+# Calls the others. It's not in_comment.
+entry() {
+  local value="it's $(nested)"
+  wait_for 'in_quotes' "in_quotes" passed
+  cat <<END
+in_quotes $(in_document)
+END
+} 2>/dev/null
+
+nested() ( indirect )
+${['passed', 'indirect', 'in_document', 'in_quotes', 'in_comment'].map((name) => `${name}() { :; }`).join('\n')}
+`);
+  const names = selectFunctions(library, ['entry']).map(({ name }) => name);
+  expect(names).toEqual(['entry', 'nested', 'passed', 'indirect', 'in_document']);
+  expect(library[0]?.text).toMatch(/^# Calls the others.*\} 2>\/dev\/null$/su);
+});
+
+test.each(["/root/bob's/file", '/root/$(join_swarm)/file', '/root/" join_swarm "/file'])(
+  'the path %s does not affect which functions a script has',
+  (path) => {
+    const emit = (file: string) => {
+      const recovery = { snapshot: { path: `${file}.db` } };
+      const plan = planOf({ ...three, swarm: { stackFile: file }, recovery });
+      return [...scriptTexts(plan).values()].map(getSharedPart);
+    };
+    expect(emit(path)).toEqual(emit('/root/file'));
+  },
+);
+
+test('a script uses every constant and function that it has', () => {
+  for (const [path, text] of scriptTexts(planOf(everyRole))) {
+    const names = [...text.matchAll(/^readonly (?:-[aA] )?(\w+)=|^(\w+)\(\)/gmu)].map(
+      ([, constant, name]) => constant ?? name ?? '',
+    );
+    const words: readonly string[] = text.replace(/^\s*#.*$/gmu, '').match(/\w+/gu) ?? [];
+    const unused = names.filter((name) => words.indexOf(name) === words.lastIndexOf(name));
+    expect([path, unused]).toEqual([path, []]);
   }
 });
 
-test('a script carries the functions that it reaches, and the same frame as every other', () => {
-  const texts = [...scriptTexts(planOf({ ...three, clients: ['alive', 'replaced'] })).values()];
-  expect(new Set(texts.map((text) => text.slice(text.indexOf('# ---- frame')))).size).toBe(1);
-  const names = templates.functions.map(({ name }) => name);
-  for (const text of texts) {
-    const carried = readFunctions(between(text, '# ---- what the page calls', '# ---- frame'));
-    expect(carried.map(({ name }) => name).filter((name) => !names.includes(name))).toEqual([]);
-    for (const { name, text: own } of carried) {
-      expect(text.replace(own, '')).toMatch(new RegExp(`(?<!\\w)${name}(?![\\w(])`, 'u'));
-    }
+test('every script has the same runtime', () => {
+  const texts = [...scriptTexts(planOf(everyRole)).values()];
+  const runtimes = new Set(texts.map((text) => text.split('# ---- runtime')[1]));
+  expect([...runtimes]).toEqual([expect.stringContaining('main "$@"')]);
+});
+
+test('a script accepts exactly the options that its help lists', () => {
+  for (const text of scriptTexts(planOf(everyRole)).values()) {
+    const accepted = [...text.matchAll(/\['(--[a-z-]+)'\]='([^']*)'/gu)];
+    expect(new Map(accepted.map(([, flag, value]) => [flag, value]))).toEqual(
+      getOptionSyntax(text),
+    );
   }
 });
 
-test('IPv6 addresses stand in brackets in URLs, and nowhere else', () => {
+test('IPv6 addresses are bracketed in URLs, and nowhere else', () => {
   const plan = planOf(three);
   const [host, ...others] = plan.cluster.hosts;
   if (host === undefined) throw new Error('no host');
   const hosts = [{ ...host, addresses: ['2001:db8::1'] as const }, ...others];
-  const text = script({ ...plan, cluster: { ...plan.cluster, hosts } }, '01-prepare-on-s-1.sh');
-  expect(text).toContain('http://[2001:db8::1]:3000');
-  expect(text).toMatch(/is_host 's-1' .*'2001:db8::1'/u);
+  const text = getScript({ ...plan, cluster: { ...plan.cluster, hosts } }, '01-prepare-on-s-1.sh');
+  expect(text).toContain("API_URL='http://[2001:db8::1]:3000'");
+  expect(text).toContain("ADDRESS='2001:db8::1'");
 });
 
-test('scripts of two hosts that come back differ in values and page only', () => {
+test('the scripts of two returning hosts have the same functions', () => {
   const plan = planOf(three);
-  const tail = (path: string) => {
-    const text = script(plan, path);
-    return text.slice(text.indexOf('# ---- what the page calls'));
-  };
-  expect(tail('05-reattach-on-s-2.sh')).toBe(tail('06-reattach-on-s-3.sh'));
+  expect(getSharedPart(getScript(plan, '05-reattach-on-s-2.sh'))).toBe(
+    getSharedPart(getScript(plan, '06-reattach-on-s-3.sh')),
+  );
 });
 
-test('another inventory changes a script that does not use the value in the name of the plan only', () => {
+test('a setting that a script does not use changes only its plan name', () => {
   const withoutPlan = (text: string) => text.replace(/acme-s-1-[0-9a-f]{12}/gu, '');
-  const before = planOf(three);
-  const after = planOf({ ...three, recovery: { tokenWindow: 30 } });
   const path = '05-reattach-on-s-2.sh';
-  expect(script(before, path)).not.toBe(script(after, path));
-  expect(withoutPlan(script(before, path))).toBe(withoutPlan(script(after, path)));
+  const before = getScript(planOf(three), path);
+  const after = getScript(planOf({ ...three, recovery: { tokenWindow: 30 } }), path);
+  expect(before).not.toBe(after);
+  expect(withoutPlan(before)).toBe(withoutPlan(after));
 });
 
-test('only scripts of a bundle with tools check them, before anything else', () => {
+test('every script of a bundle with tools has their checksums', () => {
   const plan = planOf(three);
   const tool = { architecture: 'arm64', version: '3.6.8', sha256: 'a'.repeat(64) } as const;
   const tools = (['etcd', 'etcdctl'] as const).map((name) => ({ ...tool, name }));
   for (const text of scriptTexts(withDigest({ ...plan, tools })).values()) {
     expect(text).toContain(`  '${tool.sha256}  arm64/etcdctl'\n`);
-    expect(text).toContain('\n  take_tools\n  prove\n');
   }
-  for (const text of scriptTexts(plan).values()) expect(text).not.toContain('take_tools');
+  for (const text of scriptTexts(plan).values()) expect(text).toContain('BUNDLED_TOOLS=()');
 });
 
-test('what timers do comes from the inventory', () => {
+test('the backup schedule, retention and targets come from the inventory', () => {
   const before = { hour: 23, keep: 30, share: 5, rsync: 'nas:acme/', rclone: 's3:acme' };
   const plan = planOf({ ...three, before });
-  const snapshot = script(plan, 'before/snapshot-on-s-2.sh');
-  expect(snapshot).toContain('  keep_latest 30 5\n');
-  expect(snapshot).toContain(` -- "\${file}" 'nas:acme/'\n`);
-  expect(snapshot).toContain(`rclone copy -- "\${file}" 's3:acme'\n`);
-  const timer = script(plan, 'before/install-timer-on-s-2.sh');
-  expect(timer).toContain("-snapshot.timer\" '*-*-* 23:00'\n");
-  expect(timer).toContain("-rehearse.timer\" 'Sun *-*-* 00:00'\n");
-  expect(script(planOf(three), 'before/snapshot-on-s-2.sh')).not.toMatch(/rsync|rclone/u);
+  const snapshot = getScript(plan, 'before/snapshot-on-s-2.sh');
+  expect(snapshot).toContain('prune_backups 30 5');
+  expect(snapshot).toContain("'nas:acme/'");
+  expect(snapshot).toContain("'s3:acme'");
+  const timer = getScript(plan, 'before/install-timer-on-s-2.sh');
+  expect(timer).toContain("'*-*-* 23:00'");
+  expect(timer).toContain("'Sun *-*-* 00:30'");
+  expect(getScript(planOf(three), 'before/snapshot-on-s-2.sh')).not.toMatch(/rsync -|rclone copy/u);
 });

@@ -1,16 +1,17 @@
 import Handlebars from 'handlebars';
 import { describe, expect, test } from 'vitest';
 import { render } from '../../../compiler/emit/render.ts';
+import { parseFunctions } from '../../../compiler/emit/scripts/functions.ts';
 import { loadTemplates, sh } from '../../../compiler/emit/templates.ts';
 
 const templates = loadTemplates();
 
-test('no function has two definitions', () => {
-  const names = templates.functions.map(({ name }) => name);
+test.each(['swarm', 'systemd'] as const)('no %s function has two definitions', (orchestrator) => {
+  const names = parseFunctions(templates.library[orchestrator]).map(({ name }) => name);
   expect(names.filter((name, index) => names.indexOf(name) !== index)).toEqual([]);
 });
 
-describe('holes', () => {
+describe('placeholders', () => {
   test.each([
     ['script', ['sh']],
     ['recover', ['sh']],
@@ -71,7 +72,8 @@ test.each([
   ['', "''"],
   ['plain', "'plain'"],
   ["it's", "'it'\\''s'"],
-  ['$(x) `y` "z"', '\'$(x) `y` "z"\''],
+  ['a$b "c"', String.raw`'a'"\$"'b "c"'`],
+  ['a`b', "'a'\"\\`\"'b'"],
 ])('quoted for bash: %j', (given, want) => {
   expect(sh(given)).toBe(want);
 });
