@@ -1,4 +1,4 @@
-// Host or plan -> the addresses, URLs and names by which others know it. Computed here and only here.
+// The URLs and names that are derived from a host or a plan.
 
 import type { Host } from '../cluster/hosts.ts';
 import type { Plan } from './ir.ts';

@@ -1,4 +1,4 @@
-// Inventory + quorum + recovery host -> the plan.
+// Builds the plan for one recovery host.
 
 import type { Quorum, RecoveryChoice } from '../cluster/quorum.ts';
 import type { Inventory } from '../inventory/schema.ts';
@@ -44,9 +44,8 @@ export function buildPlan(inventory: Inventory, quorum: Quorum, choice: Recovery
 }
 
 /**
- * By this digest the scripts of a plan know a recovery that has begun. So texts that only people read, and
- * what only timers use, are left out: they may change in the meantime. The format is in it, because scripts of another form
- * do not go on with what these have begun.
+ * Scripts recognize a recovery in progress by this digest. Notes and backup settings are left out, because they may
+ * change meanwhile. The format is included, because scripts of another format must not resume the recovery.
  */
 function inventoryDigest(inventory: Inventory): string {
   const { because: _, ...recovery } = inventory.recovery;

@@ -1,4 +1,4 @@
-// JSON value -> its canonical text (keys sorted by code units, no spaces) and its sha256.
+// Canonical JSON (keys sorted by code unit, no spaces) and its SHA-256.
 
 import { sha256 } from '../util/sha256.ts';
 

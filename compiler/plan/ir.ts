@@ -26,6 +26,7 @@ const role = z.enum([
   'remove',
   'join',
   'client-swarm',
+  'client-restart',
   'client-clear',
   'client-join',
   'clients',
@@ -38,7 +39,7 @@ const role = z.enum([
 ]);
 export type Role = ValueOf<typeof role>;
 
-/** One machine acting once without hand-over. */
+/** One script, which runs on a single host. */
 const scriptObject = z.strictObject({
   /** Path in the bundle; in each folder, paths sort (in bytes) in the order of execution. */
   path: line.regex(/^([a-z-]+\/)?[0-9a-z-]+\.sh$/u),
@@ -50,8 +51,8 @@ const scriptObject = z.strictObject({
   /** The host it is about; often the same. */
   subject: id,
   /**
-   * always: part of the expected way. if-needed: run only if another script or the runbook says so.
-   * before: before any incident. undo: a way back.
+   * always: part of the expected recovery. if-needed: run only if another script or the runbook says so.
+   * before: before any incident. undo: a rollback.
    */
   when: z.enum(['always', 'if-needed', 'before', 'undo']),
   /** What comes after it, as its last line says. */
@@ -76,11 +77,11 @@ const clusterObject = z.strictObject({
   hosts: z.array(resolvedHost).min(1),
 });
 
-const asked = recoveryObject.unwrap().shape;
-const snapshot = asked.snapshot.unwrap().shape;
-const deadlines = asked.deadlines.unwrap().shape;
+const settings = recoveryObject.unwrap().shape;
+const snapshot = settings.snapshot.unwrap().shape;
+const deadlines = settings.deadlines.unwrap().shape;
 
-/** The choices of the inventory for the recovery, with nothing left out. */
+/** The inventory's recovery settings, with defaults applied. */
 const planRecovery = z.strictObject({
   host: id,
   chosen: recoveryChosen,
@@ -93,12 +94,12 @@ const planRecovery = z.strictObject({
   }),
   /** Null: none. */
   revisionBump: z.int().nullable(),
-  rewriteMembership: asked.rewriteMembership.unwrap(),
+  rewriteMembership: settings.rewriteMembership.unwrap(),
   /** Seconds; 0: none. */
-  tokenWindow: asked.tokenWindow.unwrap(),
-  rejoin: asked.rejoin.unwrap(),
-  restart: asked.restart.unwrap(),
-  owner: asked.owner.unwrap(),
+  tokenWindow: settings.tokenWindow.unwrap(),
+  rejoin: settings.rejoin.unwrap(),
+  restart: settings.restart.unwrap(),
+  owner: settings.owner.unwrap(),
   /** Seconds. */
   deadlines: z.strictObject({
     stop: deadlines.stop.unwrap(),

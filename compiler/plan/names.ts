@@ -1,4 +1,4 @@
-// A script's place -> its path in the bundle. The number is its place in the order of execution, and
+// Names the scripts of a bundle. The number is a script's position in the order of execution, and
 // the host after `-on-` is where it runs.
 
 import type { Script } from './ir.ts';
@@ -16,6 +16,7 @@ const verbs: Readonly<Record<Script['role'], string>> = {
   remove: 'remove',
   join: 'join',
   'client-swarm': 'enter-swarm',
+  'client-restart': 'restart',
   'client-clear': 'clear',
   'client-join': 'join-client',
   clients: 'start-clients',
@@ -27,7 +28,7 @@ const verbs: Readonly<Record<Script['role'], string>> = {
   undo: 'undo',
 };
 
-/** The folder of scripts that are not part of the expected way; the expected ones are in none. */
+/** The expected scripts are at the top of the bundle, and the others in folders. */
 const folders: Readonly<Record<Script['when'], string>> = {
   always: '',
   'if-needed': 'if-needed/',
@@ -39,7 +40,7 @@ const folders: Readonly<Record<Script['when'], string>> = {
  * `reattach-on-host-2`; `remove-host-2-on-host-1` if a script runs on another host than the one it is
  * about.
  */
-function nameOf({ role, host, subject }: Named): string {
+function getScriptName({ role, host, subject }: Named): string {
   const about = subject === host && role !== 're-add' ? '' : `-${subject}`;
   return `${verbs[role]}${about}-on-${host}`;
 }
@@ -61,6 +62,6 @@ export function assignScriptPaths(scripts: readonly Named[]): readonly string[] 
     const width = Math.max(2, String(total.get(script.when)).length);
     const numbered = script.order !== null;
     const prefix = numbered ? `${String(number).padStart(width, '0')}-` : '';
-    return `${folders[script.when]}${prefix}${nameOf(script)}.sh`;
+    return `${folders[script.when]}${prefix}${getScriptName(script)}.sh`;
   });
 }

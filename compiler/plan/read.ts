@@ -1,4 +1,4 @@
-// Text of a plan.json of any release -> the plan that this compiler makes of its values, or why there is none.
+// Reads a plan.json of any release, and rebuilds the plan from its values.
 
 import { assessQuorum, listRecoveryCandidates } from '../cluster/quorum.ts';
 import {
@@ -24,8 +24,8 @@ export type ReadPlan =
   | { readonly ok: false; readonly diagnostics: readonly Diagnostic[] };
 
 /**
- * Reads a plan. Scripts are never made from what the text holds, but from the inventory that it states.
- * Never throws for what the text holds.
+ * Reads a plan. Its list of scripts is not trusted, but rebuilt from the inventory values in it.
+ * Invalid input is reported, never thrown.
  */
 export function readPlan(text: string, file: string): ReadPlan {
   let value: unknown;
@@ -34,14 +34,14 @@ export function readPlan(text: string, file: string): ReadPlan {
     value = JSON.parse(text);
     digest = planDigest(asRecord(value));
   } catch (error) {
-    return refused('PLAN001', file, error instanceof Error ? error.message : 'not JSON');
+    return rejectPlan('PLAN001', file, error instanceof Error ? error.message : 'not JSON');
   }
-  if (isInventory(value)) return inventoryInstead(file);
+  if (isInventory(value)) return rejectInventory(file);
   const given = asRecord(value);
   const number = formatNumber(given.format);
   if (number === null || number > (formatNumber(planFormat) ?? 0)) {
     const found = JSON.stringify(given.format) ?? '"none"';
-    return refused(
+    return rejectPlan(
       'PLAN002',
       file,
       `format is ${truncate(found)}, not "${planFormat}" or an older one`,
@@ -50,36 +50,36 @@ export function readPlan(text: string, file: string): ReadPlan {
   if (given.digest !== undefined && given.digest !== digest) {
     const stated = truncate(String(given.digest).slice(0, 12));
     const what = `the plan states digest ${stated}, and its content has ${digest.slice(0, 12)}`;
-    return refused('PLAN005', file, what);
+    return rejectPlan('PLAN005', file, what);
   }
   const tools = bundledTools.optional().safeParse(given.tools);
-  if (!tools.success) return refused('PLAN003', file, 'tools is not a list of tools');
+  if (!tools.success) return rejectPlan('PLAN003', file, 'tools is not a list of tools');
   const parsed = parseInventory(reconstructInventory(given), file);
   if (!parsed.ok) {
     const errors = parsed.diagnostics.filter(({ severity }) => severity === 'error');
-    return refused('PLAN006', file, ...errors.map(({ what, code }) => `${what} (${code})`));
+    return rejectPlan('PLAN006', file, ...errors.map(({ what, code }) => `${what} (${code})`));
   }
   const { host } = asRecord(given.recovery);
   const choice = listRecoveryCandidates(parsed.inventory).find((each) => each.host === host);
-  if (choice === undefined) return refused('PLAN007', file, edited('recovery.host'));
+  if (choice === undefined) return rejectPlan('PLAN007', file, describeEdit('recovery.host'));
   const built = buildPlan(parsed.inventory, assessQuorum(parsed.inventory), choice);
   const plan = tools.data === undefined ? built : withDigest({ ...built, tools: tools.data });
   const isOwn = given.format === planFormat && given.compiler === getVersion();
   return isOwn && plan.digest !== digest
-    ? refused(
+    ? rejectPlan(
         'PLAN007',
         file,
-        ...differences({ ...given, digest: null }, { ...plan, digest: null }).map(edited),
+        ...listDifferences({ ...given, digest: null }, { ...plan, digest: null }).map(describeEdit),
       )
     : { ok: true, plan };
 }
 
-function edited(place: string): string {
+function describeEdit(place: string): string {
   return `${truncate(place)} is not what this compiler makes of the values in the plan`;
 }
 
 /** Where two JSON values differ, such as `recovery.host`, in their order. */
-function differences(a: unknown, b: unknown, place = ''): readonly string[] {
+function listDifferences(a: unknown, b: unknown, place = ''): readonly string[] {
   if (toCanonicalJson(a) === toCanonicalJson(b)) return [];
   const isList = Array.isArray(a) && Array.isArray(b);
   if (!isList && !(isObject(a) && isObject(b))) return [place];
@@ -88,7 +88,7 @@ function differences(a: unknown, b: unknown, place = ''): readonly string[] {
   return [...new Set([...Object.keys(left), ...Object.keys(right)])].flatMap((key) => {
     const inner = isList ? `${place}[${key}]` : `${place}.${key}`.replace(/^\./u, '');
     return Object.hasOwn(left, key) && Object.hasOwn(right, key)
-      ? differences(left[key], right[key], inner)
+      ? listDifferences(left[key], right[key], inner)
       : [inner];
   });
 }
@@ -109,7 +109,7 @@ const problem = createDiagnosticFactory({
   PLAN007: ['The plan was edited after it was compiled.', copyAgain],
 });
 
-function inventoryInstead(file: string): ReadPlan {
+function rejectInventory(file: string): ReadPlan {
   const found = createDiagnostic('PLAN002', file, {
     what: 'this is an inventory, not a plan',
     why: 'Another command reads it.',
@@ -118,7 +118,7 @@ function inventoryInstead(file: string): ReadPlan {
   return { ok: false, diagnostics: [found] };
 }
 
-function refused(
+function rejectPlan(
   code: Parameters<typeof problem>[0],
   file: string,
   ...what: readonly string[]

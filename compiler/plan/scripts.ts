@@ -1,4 +1,4 @@
-// Hosts + how they come back -> the scripts of a plan, in the order of execution.
+// Decides which scripts a plan has, where they run and in which order.
 
 import type { Host } from '../cluster/hosts.ts';
 import type { Inventory } from '../inventory/schema.ts';
@@ -22,52 +22,61 @@ export function planScripts(
   const guide = rejoin === 'guide';
   const swarm = orchestrator === 'swarm';
   const newSwarm = swarm && chosen.state === 'replaced';
-  const here = (role: Role): Unplaced => ({ role, subject: chosen, host: chosen, when: 'always' });
+  const onRecoveryHost = (role: Role): Unplaced => ({
+    role,
+    subject: chosen,
+    host: chosen,
+    when: 'always',
+  });
   const recovery: readonly Unplaced[] = [
-    ...(['prepare', 'restore', 'rewrite', 'start'] as const).map(here),
+    ...(['prepare', 'restore', 'rewrite', 'start'] as const).map(onRecoveryHost),
     // The procedure of the guide has no reattachment.
-    ...(guide ? [] : servers.filter(hasDisk)).map((host) => own('reattach', host, 'always')),
+    ...(guide ? [] : servers.filter(hasDisk)).map((host) => onHost('reattach', host, 'always')),
+    // With Swarm, phase 4 restarts the client hosts remotely.
+    ...(swarm ? [] : clients.filter(hasDisk)).map((host) =>
+      onHost('client-restart', host, 'always'),
+    ),
     ...others.map((host) => ({
-      ...own('remove', host, isRemoved(host, guide) ? 'always' : 'if-needed'),
+      ...onHost('remove', host, isRemoved(host, guide) ? 'always' : 'if-needed'),
       host: chosen,
     })),
     ...servers
       .filter(mayReturn)
-      .map((host) => own('join', host, isRemoved(host, guide) ? 'always' : 'if-needed')),
-    ...clients.filter(mayReturn).flatMap((host) => clientScripts(host, chosen, newSwarm)),
-    ...(clients.some(hasDisk) ? [here('clients')] : []),
-    here('verify'),
+      .map((host) => onHost('join', host, isRemoved(host, guide) ? 'always' : 'if-needed')),
+    ...clients.filter(mayReturn).flatMap((host) => planClientScripts(host, chosen, newSwarm)),
+    ...(clients.some(hasDisk) ? [onRecoveryHost('clients')] : []),
+    onRecoveryHost('verify'),
   ];
-  const asides: readonly Unplaced[] = [
+  const auxiliary: readonly Unplaced[] = [
     ...hosts
       .filter(({ mode }) => mode === 'server')
       .flatMap((host) =>
         (['snapshot', 'rehearse', 'install-timer'] as const).map((role) =>
-          own(role, host, 'before'),
+          onHost(role, host, 'before'),
         ),
       ),
-    ...[chosen, ...others.filter(mayReturn)].map((host) => own('undo', host, 'undo')),
+    ...[chosen, ...others.filter(mayReturn)].map((host) => onHost('undo', host, 'undo')),
     ...hosts
       .filter(mayReturn)
-      .map((host) => ({ ...own('re-add', host, 'if-needed'), host: chosen })),
+      .map((host) => ({ ...onHost('re-add', host, 'if-needed'), host: chosen })),
     // Phase 1 may find that it has to create a Swarm although the inventory does not say so.
     ...(swarm && !newSwarm ? clients.filter(hasDisk) : []).map((host) =>
-      own('client-swarm', host, 'if-needed'),
+      onHost('client-swarm', host, 'if-needed'),
     ),
   ];
-  return placed(recovery, asides);
+  return orderScripts(recovery, auxiliary);
 }
 
-function own(role: Role, host: Host, when: Script['when']): Unplaced {
+function onHost(role: Role, host: Host, when: Script['when']): Unplaced {
   return { role, subject: host, host, when };
 }
 
-function clientScripts(host: Host, chosen: Host, newSwarm: boolean): readonly Unplaced[] {
+function planClientScripts(host: Host, chosen: Host, newSwarm: boolean): readonly Unplaced[] {
   const when = host.state === 'replaced' ? 'always' : 'if-needed';
   return [
-    ...(newSwarm && hasDisk(host) ? [own('client-swarm', host, 'always')] : []),
-    own('client-clear', host, when),
-    { ...own('client-join', host, when), host: chosen },
+    ...(newSwarm && hasDisk(host) ? [onHost('client-swarm', host, 'always')] : []),
+    onHost('client-clear', host, when),
+    { ...onHost('client-join', host, when), host: chosen },
   ];
 }
 
@@ -85,8 +94,11 @@ function isRemoved(host: Host, guide: boolean): boolean {
   return !hasDisk(host) || (guide && host.mode === 'server');
 }
 
-function placed(recovery: readonly Unplaced[], asides: readonly Unplaced[]): readonly Script[] {
-  const all = [...recovery, ...asides];
+function orderScripts(
+  recovery: readonly Unplaced[],
+  auxiliary: readonly Unplaced[],
+): readonly Script[] {
+  const all = [...recovery, ...auxiliary];
   const getOrder = (index: number) => (index < recovery.length ? index + 1 : null);
   const paths = assignScriptPaths(
     all.map(({ role, when, host, subject }, index) => ({
@@ -117,8 +129,8 @@ function placed(recovery: readonly Unplaced[], asides: readonly Unplaced[]): rea
       const back =
         own === undefined || own === after
           ? ''
-          : `; if ${script.subject.id} comes back, first ${nextWords(own, script.host)}`;
-      next.set(script.path, `${nextWords(after, script.host)}${back}`);
+          : `; if ${script.subject.id} comes back, first ${describeNext(own, script.host)}`;
+      next.set(script.path, `${describeNext(after, script.host)}${back}`);
     }
     if (script.when === 'always') expected = script;
     else same.set(script.subject, script);
@@ -130,15 +142,15 @@ function placed(recovery: readonly Unplaced[], asides: readonly Unplaced[]): rea
     host: host.id,
     subject: subject.id,
     when: script.when,
-    next: next.get(script.path) ?? lastWords[script.role] ?? '',
+    next: next.get(script.path) ?? closingAdvice[script.role] ?? '',
   }));
 }
 
-function nextWords({ path, host }: { readonly path: string; readonly host: Host }, here: Host) {
+function describeNext({ path, host }: { readonly path: string; readonly host: Host }, here: Host) {
   return `${path}, ${host === here ? `here on ${host.id}` : `on ${host.id} (${host.addresses[0]})`}`;
 }
 
-const lastWords: Partial<Readonly<Record<Role, string>>> = {
+const closingAdvice: Partial<Readonly<Record<Role, string>>> = {
   verify:
     'take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data',
   're-add': 'resume writes, and run bash recover.sh to verify again',

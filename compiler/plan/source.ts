@@ -1,4 +1,4 @@
-// A plan of any release -> the text of the inventory that it was compiled from.
+// Reconstructs the inventory that a plan of any release was compiled from.
 
 import { namedBecause } from '../cluster/quorum.ts';
 import { parseInventory } from '../inventory/parse.ts';

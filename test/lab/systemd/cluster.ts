@@ -1,0 +1,98 @@
+// Builds a Control Plane cluster on systemd machines.
+
+import {
+  type Cluster,
+  type Host,
+  hostOf,
+  joinHost,
+  mustAnswer,
+  waitHealthy,
+  waitUninitialised,
+} from '../cluster.ts';
+import { createMachine, type Network, outside, replaceMachine, run } from '../machines.ts';
+import {
+  bootMachine,
+  configureControlPlane,
+  type Distribution,
+  installPostgres,
+  installSystem,
+  unit,
+} from './machines.ts';
+
+export type ClusterOptions = {
+  readonly distribution: Distribution;
+  /** The machines have no IPv4 address except for loopback. */
+  readonly ipv6?: boolean;
+  /** Adds host-4, a client host, to the three servers. */
+  readonly client?: boolean;
+};
+
+export type SystemdCluster = Cluster & ClusterOptions & { readonly binary: string };
+
+/** The API reports local times, so every host is in another zone. */
+const timeZones = ['Asia/Kolkata', 'America/Los_Angeles', 'Pacific/Auckland', 'UTC'];
+
+export async function createSystemdCluster(
+  network: Network,
+  binary: string,
+  options: ClusterOptions,
+): Promise<SystemdCluster> {
+  if (options.ipv6) {
+    await outside(network, ['ip', 'address', 'add', 'fd00:99::254/64', 'dev', 'lab0', 'nodad']);
+  }
+  const hosts: Host[] = [];
+  for (const number of options.client ? [1, 2, 3, 4] : [1, 2, 3]) {
+    const machine = await createMachine(network, `host-${number}`, number, false);
+    const address = options.ipv6 ? `fd00:99::${number}` : machine.address;
+    hosts.push({
+      id: machine.name,
+      mode: number === 4 ? 'client' : 'server',
+      addresses: [address],
+      dataDirectory: '/var/lib/pgedge-control-plane',
+      ports: { api: 3000, etcdClient: 2379, etcdPeer: 2380 },
+      service: unit,
+      machine: { ...machine, address },
+      // Required by the shared type, and unused here.
+      swarm: 'worker',
+      swarmAddress: '',
+    });
+  }
+  const controlPlane = { name: binary, generation: '0.9', image: '' } as const;
+  const swarmSettings = {
+    extras: [],
+    environment: {},
+    nodeIds: new Map(),
+    provision: async () => {},
+  };
+  const cluster = { ...options, binary, network, hosts, controlPlane, ...swarmSettings };
+  await Promise.all(
+    hosts.map(async (host) => {
+      await installHost(cluster, host);
+      await installPostgres(host.machine, options.distribution);
+      await enableControlPlane(cluster, host);
+    }),
+  );
+  const first = hostOf(cluster, 'host-1');
+  await mustAnswer(cluster, first, 'GET', '/v1/cluster/init?cluster_id=lab', [200]);
+  for (const host of hosts.slice(1)) await joinHost(cluster, first, host);
+  await waitHealthy(cluster, first);
+  return cluster;
+}
+
+/** Boots a new machine in place of a lost one, with nothing but the Control Plane's package. */
+export async function replaceHost(cluster: SystemdCluster, host: Host): Promise<void> {
+  await replaceMachine(host.machine);
+  await installHost(cluster, host);
+}
+
+export async function enableControlPlane(cluster: SystemdCluster, host: Host): Promise<void> {
+  await configureControlPlane(host);
+  await run(host.machine, ['systemctl', 'enable', '--now', unit]);
+  await waitUninitialised(cluster, host);
+}
+
+async function installHost(cluster: SystemdCluster, host: Host): Promise<void> {
+  const timeZone = timeZones[cluster.hosts.indexOf(host)] ?? 'UTC';
+  await installSystem(host.machine, cluster.distribution, timeZone, cluster.binary);
+  await bootMachine(host.machine);
+}

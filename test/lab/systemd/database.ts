@@ -1,0 +1,45 @@
+// A real database on the systemd machines: Postgres under Patroni, created by the Control Plane.
+
+import assert from 'node:assert/strict';
+import { ask, type Host, mustAnswer } from '../cluster.ts';
+import { attempt, until } from '../machines.ts';
+import { postgresPrefix } from './machines.ts';
+import type { Incident } from './operator.ts';
+
+const password = 'lab';
+
+/** Node n1 has a replica, so Patroni demotes its primary when etcd loses quorum. */
+export async function createDatabase({ cluster, servers: [first] }: Incident): Promise<void> {
+  assert(
+    postgresPrefix !== undefined && process.env.PLAN_LAB_CONTROL_PLANE !== undefined,
+    'this scenario needs PLAN_LAB_CONTROL_PLANE and PLAN_LAB_POSTGRES',
+  );
+  const spec = {
+    database_name: 'shop',
+    port: 5432,
+    patroni_port: 8888,
+    database_users: [
+      { username: 'admin', password, db_owner: true, attributes: ['LOGIN', 'SUPERUSER'] },
+    ],
+    postgresql_conf: { shared_buffers: '32MB' },
+    nodes: [
+      { name: 'n1', host_ids: ['host-1', 'host-2'] },
+      { name: 'n2', host_ids: ['host-3'] },
+    ],
+  };
+  await mustAnswer(cluster, first, 'POST', '/v1/databases', [200], { id: 'shop', spec });
+  await until('the database', 400, async () => {
+    const { body, text } = await ask(cluster, first, 'GET', '/v1/databases/shop');
+    const state = (body as { readonly state?: string } | null)?.state;
+    assert.notEqual(state, 'failed', text);
+    return state === 'available' || null;
+  });
+}
+
+/** The result of a statement on the instance of a host, or null if it failed. */
+export async function runSql({ machine }: Host, sql: string): Promise<string | null> {
+  const connection = `host=${machine.address} dbname=shop user=admin connect_timeout=3`;
+  const psql = [`${postgresPrefix}/bin/psql`, '-Atc', sql, connection];
+  const { status, stdout } = await attempt(machine, psql, { env: { PGPASSWORD: password } });
+  return status === 0 ? stdout.trim() : null;
+}

@@ -1,0 +1,90 @@
+// Recovers clusters of real systemd machines. Usage: npm run lab:systemd [-- --all | SCENARIO...]
+
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import { $, which } from 'zx';
+import { buildTools } from '../../tools/build.ts';
+import { hostOf, writeKnown } from '../cluster.ts';
+import { dockerEngine } from '../engine/build.ts';
+import { createNetwork } from '../machines.ts';
+import { meetRequirements } from '../requirements.ts';
+import { buildStandIn } from '../stand-in/build.ts';
+import { cleanUp, clearLane, openState, type State, sweep } from '../state.ts';
+import { createSystemdCluster } from './cluster.ts';
+import { compileBundle } from './operator.ts';
+import { defaultScenario, type Scenario, scenarios } from './scenarios.ts';
+
+const transcripts = fileURLToPath(new URL('../../../.cache/lab/systemd/', import.meta.url));
+
+function selectScenarios(): readonly Scenario[] {
+  const options = { all: { type: 'boolean' } } as const;
+  const { values, positionals } = parseArgs({ options, allowPositionals: true });
+  if (values.all) return scenarios;
+  return (positionals.length > 0 ? positionals : [defaultScenario]).map((name) => {
+    const scenario = scenarios.find((each) => each.name === name);
+    if (scenario !== undefined) return scenario;
+    throw new Error(`unknown scenario ${name}; use ${scenarios.map((s) => s.name).join(', ')}`);
+  });
+}
+
+async function installRequirements(): Promise<void> {
+  await meetRequirements('debian');
+  const programs = ['systemd-nspawn', 'dbus-daemon', 'rpmbuild'];
+  if (programs.every((name) => which.sync(name, { nothrow: true }) !== null)) return;
+  const apt = $({ quiet: true, env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' } });
+  await apt`apt-get update`;
+  await apt`apt-get install -y --no-install-recommends systemd-container dbus rpm tzdata`;
+}
+
+async function runScenario(scenario: Scenario, state: State, binary: string): Promise<void> {
+  const started = Date.now();
+  const note = (text: string) =>
+    console.log(`${scenario.name} ${((Date.now() - started) / 1000).toFixed(0)} s: ${text}`);
+  const transcript = join(transcripts, `${scenario.name}.txt`);
+  await writeFile(transcript, '');
+  const engine = await dockerEngine('debian');
+  const network = await createNetwork(state, await buildTools(), engine, false);
+  const cluster = await createSystemdCluster(network, binary, scenario);
+  const server = (number: number) => hostOf(cluster, `host-${number}`);
+  const servers = [server(1), server(2), server(3)] as const;
+  const keys = await writeKnown(servers[0], 'before', 100);
+  note(`the cluster is up (${scenario.distribution}, ${scenario.ipv6 ? 'IPv6' : 'IPv4'})`);
+  await compileBundle(cluster);
+  await scenario.run({ cluster, servers, keys, transcript, note });
+}
+
+async function saveJournals(scenario: Scenario, state: State): Promise<void> {
+  const file = join(transcripts, `${scenario.name}.journal.txt`);
+  const machines = join(state.directory, 'machines');
+  const journals = `${machines}/*/root/var/log/journal/*/*.journal*`;
+  const shell = $({ quiet: true, nothrow: true });
+  await shell`{ tail -n 20 ${machines}/*/console.log; journalctl --file ${journals}; } >${file}`;
+  console.log(`The machines' journals are in ${file}`);
+}
+
+const selected = selectScenarios();
+await installRequirements();
+const binary = process.env.PLAN_LAB_CONTROL_PLANE ?? (await buildStandIn());
+console.log(`Control Plane: ${process.env.PLAN_LAB_CONTROL_PLANE ?? 'stand-in'}`);
+await mkdir(transcripts, { recursive: true });
+await sweep();
+const state = await openState('systemd');
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
+  process.on(signal, () => void cleanUp(state).finally(() => process.exit(130)));
+}
+let failed = 0;
+for (const scenario of selected) {
+  try {
+    await runScenario(scenario, state, binary);
+  } catch (error) {
+    failed += 1;
+    console.log(`FAILED ${scenario.name}: ${error instanceof Error ? error.stack : error}`);
+    await saveJournals(scenario, state);
+  }
+  await clearLane(state);
+}
+await cleanUp(state);
+console.log(`systemd: ${selected.length - failed} passed, ${failed} failed`);
+process.exit(failed === 0 ? 0 : 1);

@@ -1,0 +1,261 @@
+// The scenarios of the systemd lab. In each, host-1 is the recovery host.
+
+import assert from 'node:assert/strict';
+import { copyFile, readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ask, etcdctl, type Host, hostOf, membersOf, waitHealthy } from '../cluster.ts';
+import { attempt, copyIn, powerCut, rootOf, run, until } from '../machines.ts';
+import { type ClusterOptions, enableControlPlane, replaceHost } from './cluster.ts';
+import { createDatabase, runSql } from './database.ts';
+import { bootMachine, installPostgres, unit } from './machines.ts';
+import {
+  assertRecovered,
+  copyBundle,
+  cutPowerDuring,
+  type Incident,
+  installTimers,
+  loseQuorum,
+  runScript,
+  verifyRecovery,
+} from './operator.ts';
+
+export type Scenario = ClusterOptions & {
+  readonly name: string;
+  readonly run: (incident: Incident) => Promise<void>;
+};
+
+export const defaultScenario = 'start-guard';
+
+export const scenarios: readonly Scenario[] = [
+  { name: 'start-guard', distribution: 'rhel', ipv6: true, run: returnTogetherWithGuard },
+  { name: 'both-return', distribution: 'debian', run: returnOneByOne },
+  { name: 'old-quorum', distribution: 'debian', run: returnTogetherWithoutGuard },
+  { name: 'one-replaced', distribution: 'rhel', client: true, run: replaceOneHost },
+  { name: 'total-loss', distribution: 'debian', ipv6: true, run: restoreFromBackup },
+  { name: 'power-cuts', distribution: 'debian', run: cutPowerInEveryPhase },
+  { name: 'undo', distribution: 'debian', run: rollBack },
+  { name: 'database', distribution: 'rhel', run: recoverWithDatabase },
+];
+
+const fenced = '--fenced host-2,host-3';
+const recover = `recover.sh --yes ${fenced}`;
+
+const bootAll = (hosts: readonly Host[]) =>
+  Promise.all(hosts.map((host) => bootMachine(host.machine)));
+
+const secondsSince = (start: number) => ((Date.now() - start) / 1000).toFixed(1);
+
+async function bringBack(incident: Incident, hosts: readonly Host[]): Promise<void> {
+  for (const host of hosts) {
+    await bootMachine(host.machine);
+    await runScript(incident, host, 'recover.sh --yes');
+  }
+}
+
+async function acceptsWrite(host: Host): Promise<boolean> {
+  return (await etcdctl(host, ['put', '/plan-lab/probe', 'written'])).status === 0;
+}
+
+async function waitForPeerPort({ machine }: Host): Promise<void> {
+  await until('the peer port of etcd', 60, async () => {
+    const { stdout } = await run(machine, ['ss', '-Hltn', 'sport = :2380']);
+    return stdout !== '' || null;
+  });
+}
+
+async function countRefusals({ machine }: Host): Promise<number> {
+  const { stdout } = await run(machine, ['journalctl', '--boot', '--identifier=bash']);
+  return stdout.split('refusing to start').length - 1;
+}
+
+async function returnTogetherWithGuard(incident: Incident): Promise<void> {
+  const { cluster, servers, note } = incident;
+  const [survivor, ...lost] = servers;
+  await installTimers(incident);
+  await loseQuorum(incident);
+  await runScript(incident, survivor, recover);
+
+  await bootAll(lost);
+  for (const host of lost) {
+    await until('the start guard', 60, async () => (await countRefusals(host)) > 0 || null);
+  }
+  assert.deepEqual(await Promise.all(lost.map(acceptsWrite)), [false, false]);
+  for (const { machine } of lost) {
+    const { stdout } = await run(machine, ['systemctl', 'show', unit]);
+    assert.match(stdout, /^ExecMainStartTimestampMonotonic=0$/mu);
+  }
+  note('both lost hosts were powered on at once; neither started, and neither accepted a write');
+  for (const host of lost) await runScript(incident, host, 'recover.sh --yes');
+  await verifyRecovery(incident);
+
+  await Promise.all(servers.map((host) => powerCut(host.machine)));
+  await bootAll(lost);
+  await waitHealthy(cluster, lost[0], ['host-2', 'host-3']);
+  await bootMachine(survivor.machine);
+  await waitHealthy(cluster, survivor);
+  assert.deepEqual(await Promise.all(servers.map(countRefusals)), [0, 0, 0]);
+  note('the guard allowed a cold start, and a start next to a running cluster');
+
+  await runScript(incident, survivor, 'before/install-timer-on-host-1.sh --apply --remove');
+  const { stdout } = await run(survivor.machine, ['systemctl', 'show', unit]);
+  assert.doesNotMatch(stdout, /plan-start-guard/u);
+}
+
+/** The benchmark. Times include the boot of the lost hosts. */
+async function returnOneByOne(incident: Incident): Promise<void> {
+  const { cluster, servers, note } = incident;
+  const [survivor, ...lost] = servers;
+  await loseQuorum(incident);
+  const start = Date.now();
+  const [api] = await Promise.all([
+    until('the API', 300, async () => {
+      const { status } = await ask(cluster, survivor, 'GET', '/v1/hosts', undefined, 1);
+      return status === 200 ? secondsSince(start) : null;
+    }),
+    runScript(incident, survivor, recover),
+  ]);
+  await bringBack(incident, lost);
+  await runScript(incident, survivor, 'recover.sh --yes');
+  note(`API after ${api} s, everything verified after ${secondsSince(start)} s`);
+  await assertRecovered(incident);
+  for (const host of servers) await runScript(incident, host, 'recover.sh --status');
+}
+
+async function returnTogetherWithoutGuard(incident: Incident): Promise<void> {
+  const [survivor, ...lost] = incident.servers;
+  await loseQuorum(incident);
+  await runScript(incident, survivor, recover);
+  await bootAll(lost);
+  await until('the old quorum', 60, async () => (await acceptsWrite(lost[0])) || null);
+
+  assert.match(await runScript(incident, survivor, '*-verify-*.sh --apply', 78), /split brain/u);
+  assert.match(await runScript(incident, lost[0], 'recover.sh --yes'), /split brain/u);
+  assert.equal(await acceptsWrite(lost[1]), false);
+  incident.note(
+    'the verification refused; the first returning host reported the old quorum and ended it',
+  );
+  await runScript(incident, lost[1], 'recover.sh --yes');
+  await verifyRecovery(incident);
+}
+
+async function replaceOneHost(incident: Incident): Promise<void> {
+  const { cluster, servers, note } = incident;
+  const [survivor, returning, replaced] = servers;
+  await loseQuorum(incident);
+  await runScript(incident, survivor, recover);
+  await bringBack(incident, [returning]);
+  await runScript(incident, hostOf(cluster, 'host-4'), 'recover.sh --yes');
+  await runScript(incident, survivor, 'recover.sh --yes --gone host-3');
+  await replaceHost(cluster, replaced);
+  await enableControlPlane(cluster, replaced);
+  await copyBundle(cluster, replaced);
+
+  assert.match(await runScript(incident, replaced, 'recover.sh --yes', 69), /Postgres/u);
+  assert.equal((await membersOf(survivor)).length, 2);
+  note('a machine without Postgres was refused before it joined');
+
+  await installPostgres(replaced.machine, cluster.distribution);
+  await runScript(incident, replaced, 'recover.sh --yes');
+  await verifyRecovery(incident);
+}
+
+async function restoreFromBackup(incident: Incident): Promise<void> {
+  const { cluster, servers, note } = incident;
+  const [first, ...others] = servers;
+  await installTimers(incident);
+  await runScript(incident, first, 'before/snapshot-on-host-1.sh --apply');
+  await runScript(incident, first, 'before/rehearse-on-host-1.sh --apply');
+  await runScript(incident, first, 'triage.sh');
+  const folder = join(rootOf(first.machine), first.dataDirectory, 'plan-recovery/snapshots');
+  const archive = (await readdir(folder)).find((name) => name.endsWith('.tar.gz'));
+  assert(archive !== undefined, `no archive in ${folder}`);
+  const offHost = join(cluster.network.state.directory, archive);
+  await copyFile(join(folder, archive), offHost);
+
+  for (const host of servers) {
+    await powerCut(host.machine);
+    await replaceHost(cluster, host);
+    await installPostgres(host.machine, cluster.distribution);
+    await copyBundle(cluster, host);
+  }
+  await copyIn(first.machine, offHost, `/root/${archive}`);
+  await runScript(incident, first, `${recover} --from /root/${archive}`);
+  note('a new machine without config.json serves the cluster from one archive');
+  await runScript(incident, first, 'recover.sh --yes --gone host-2,host-3');
+  for (const host of others) {
+    await enableControlPlane(cluster, host);
+    await runScript(incident, host, 'recover.sh --yes');
+  }
+  await verifyRecovery(incident);
+}
+
+async function cutPowerInEveryPhase(incident: Incident): Promise<void> {
+  const [survivor, ...lost] = incident.servers;
+  const { machine } = survivor;
+  await loseQuorum(incident);
+  // Each attempt is cut off as soon as it prints this, so it gets a little further than the last.
+  const cuts = [
+    { at: '1.1, 1.2 Save', unitAfterBoot: 'active' },
+    { at: 'run: systemctl kill', unitAfterBoot: 'inactive' },
+    { at: '2.3, 2.4 Restore', unitAfterBoot: 'inactive' },
+    { at: '/before/etcd', unitAfterBoot: 'inactive' },
+    { at: '3.2 Give', unitAfterBoot: 'inactive' },
+    { at: 'run: systemctl start', unitAfterBoot: 'active' },
+  ];
+  for (const { at, unitAfterBoot } of cuts) {
+    await cutPowerDuring(incident, survivor, `${recover} --verbose`, at);
+    await bootMachine(machine);
+    await attempt(machine, ['systemctl', 'is-system-running', '--wait']);
+    const { stdout } = await attempt(machine, ['systemctl', 'is-active', unit]);
+    assert.equal(stdout.trim(), unitAfterBoot, `the unit after a power cut at "${at}"`);
+    if (unitAfterBoot === 'active') await waitForPeerPort(survivor);
+    incident.note(`power cut at "${at}": the unit is ${unitAfterBoot} after the reboot`);
+  }
+  await runScript(incident, survivor, recover);
+  await bootMachine(lost[0].machine);
+  await cutPowerDuring(incident, lost[0], 'recover.sh --yes', '6.1c Start');
+  await bringBack(incident, lost);
+  await verifyRecovery(incident);
+}
+
+async function rollBack(incident: Incident): Promise<void> {
+  const [survivor, ...lost] = incident.servers;
+  await installTimers(incident);
+  await loseQuorum(incident);
+  await runScript(incident, survivor, recover);
+  const undo = 'undo/undo-on-host-1.sh --apply --drop-writes-since-restore';
+  const [startCommand] = /rm -f .*/u.exec(await runScript(incident, survivor, undo)) ?? [];
+  assert(startCommand !== undefined, 'the rollback prints how to start the old member');
+  assert.notEqual((await attempt(survivor.machine, ['systemctl', 'start', unit])).status, 0);
+  await run(survivor.machine, ['bash', '-c', startCommand]);
+  await bootAll(lost);
+  await assertRecovered(incident);
+  incident.note('the old cluster runs again after a rollback');
+}
+
+async function recoverWithDatabase(incident: Incident): Promise<void> {
+  const [survivor, ...lost] = incident.servers;
+  const insert = () => runSql(survivor, 'insert into orders values (gen_random_uuid())');
+  const countRows = (host: Host) => runSql(host, 'select count(*) from orders');
+  await createDatabase(incident);
+  await runSql(survivor, 'create table orders (id uuid primary key)');
+  assert.notEqual(await insert(), null);
+  await installTimers(incident);
+  await loseQuorum(incident);
+  await until('Patroni to demote the primary', 120, async () => !(await insert()) || null);
+
+  const start = Date.now();
+  const [writable] = await Promise.all([
+    until('a writable primary', 300, async () => ((await insert()) ? secondsSince(start) : null)),
+    runScript(incident, survivor, recover),
+  ]);
+  incident.note(`Postgres was read-only, and writable again after ${writable} s`);
+  await bringBack(incident, lost);
+  await verifyRecovery(incident);
+  const rows = await countRows(survivor);
+  assert(Number(rows) >= 2);
+  for (const host of lost) {
+    await until(`the rows on ${host.id}`, 60, async () => (await countRows(host)) === rows || null);
+  }
+  incident.note(`the replica and the second Spock node have all ${rows} rows`);
+}
