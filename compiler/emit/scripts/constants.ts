@@ -31,7 +31,7 @@ export function getPlanConstants(plan: Plan): Constants {
     RECOVERY_ETCD: clientUrl(recoveryHost),
     RECOVERY_SWARM: swarmAddress(recoveryHost),
     LOOPBACK_ETCD: 'https://127.0.0.1:32379',
-    DOCKER_SOCKET: cluster.dockerSocket,
+    DOCKER_SOCKET: cluster.dockerSocket ?? '',
     STACK: cluster.stack,
     STACK_FILE: cluster.stackFile ?? '',
     CONFIG_FILE: cluster.systemd.configFile,
