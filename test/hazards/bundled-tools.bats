@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Tools that travel with the scripts: their sums are checked, then they come before those of the host.
+# Tools that travel with the bundle are verified, and then take precedence over the host's.
 load ../scripts/case
 
 setup_file() {
@@ -9,16 +9,16 @@ setup_file() {
     cp -- "${WORLD_HOME}/fake" "${tools}/${name}"
     printf '# %s\n' "${name}" >>"${tools}/${name}"
   done
-  cp -- "${WORLD_SUITE}/tools/jq" "${tools}/jq"
+  cp -- "${WORLD_SUITE}/tools/"{age,jq} "${tools}/"
   npx tsx "${TEST_HOME}/scripts/with-tools.ts" "${GENERATED}/${three}" "${tools}" \
     "${BATS_FILE_TMPDIR}/bundles/${three}"
-  # Only these scripts ask for it.
+  # Only scripts with bundled tools call uname.
   printf '#!/bin/sh\necho x86_64\n' >"${WORLD_SUITE}/bin/uname"
   chmod 755 "${WORLD_SUITE}/bin/uname"
 }
 
 setup() {
-  # First the world: one that another test has made takes the place of this directory.
+  # The world comes first, because building it replaces its directory.
   build_world "${three}"
   GENERATED="${WORLD}/carried"
   mkdir -p "${GENERATED}"
@@ -26,51 +26,54 @@ setup() {
   TOOLS="${GENERATED}/${three}/tools/amd64"
 }
 
-@test "the tools of the bundle are used" {
-  run_script "${prepare}" --fenced host-2,host-3
+@test "the scripts and recover.sh work with the bundled tools alone" {
+  local name
+  for name in etcd etcdctl etcdutl jq; do uninstall "${name}"; done
+  recover host-1 --json --verbose
   assert_ended 3
-  assert_output --partial "The tools of this bundle are used: ${TOOLS}"
-  applied "${prepare}" --fenced host-2,host-3
+  assert_output --partial '"state": "here"'
+  assert_output --partial "Using the bundled tools in ${TOOLS}"
+  applied "${prepare}" "${fenced[@]}"
   applied "${restore}"
 }
 
-@test "without the directory, the tools of the host are used, and this is said" {
+@test "without tools/, the host's tools are used" {
   rm -r -- "${TOOLS%/*}"
-  allowed "${prepare}" --fenced host-2,host-3
-  assert_output --partial 'This bundle has no tools/amd64 here: the tools of this host are used'
+  allowed "${prepare}" "${fenced[@]}"
+  assert_output --partial "has no tools/amd64: using this host's tools"
 }
 
-@test "a tool that was changed or removed stops every script before its first use: 69" {
+@test "a changed or missing tool is refused before its first use" {
   printf 'touch %q\n' "${WORLD}/used" >>"${TOOLS}/etcdctl"
-  refused 69 'other tools than those that were reviewed' "${prepare}"
+  refused 69 'are not the reviewed tools' "${prepare}"
   rm -- "${TOOLS}/etcdctl"
-  refused 69 'other tools than those that were reviewed' "${prepare}"
+  refused 69 'are not the reviewed tools' "${prepare}"
   assert [ ! -e "${WORLD}/used" ]
 }
 
-@test "a file that is not part of the bundle would be found before a command of the host: 69" {
+@test "an extra file in tools/ is refused, because it would shadow a command" {
   printf '#!/bin/sh\ntouch %q\n' "${WORLD}/used" >"${TOOLS}/awk"
   chmod 755 "${TOOLS}/awk"
-  refused 69 'other tools than those that were reviewed' "${prepare}"
+  refused 69 'are not the reviewed tools' "${prepare}"
   assert [ ! -e "${WORLD}/used" ]
 }
 
-@test "tools that lost their modes, and a mount with noexec: 69, with the remedy" {
+@test "tools without execute permission, or on a noexec mount, are refused" {
   chmod 644 "${TOOLS}/jq"
-  refused 69 "this machine cannot run ${TOOLS}/jq" "${prepare}"
+  refused 69 "cannot execute ${TOOLS}/jq" "${prepare}"
   assert_output --partial 'chmod 755 tools/*/*'
   chmod 755 "${TOOLS}/jq"
   printf '%s %s bind,noexec\n' "${TOOLS%/*}" "${TOOLS%/*}" >"${WORLD}/mounts"
-  refused 69 "this machine cannot run ${TOOLS}" "${prepare}"
+  refused 69 "cannot execute ${TOOLS}" "${prepare}"
 }
 
-@test "a machine of another architecture uses its own tools, and this is said" {
+@test "a machine of another architecture uses its own tools" {
   sed -i 's/uname -m/echo riscv64/' "${GENERATED}/${prepare}"
-  allowed "${prepare}" --fenced host-2,host-3
-  assert_output --partial 'This bundle has no tools/riscv64 here: the tools of this host are used'
+  allowed "${prepare}" "${fenced[@]}"
+  assert_output --partial "has no tools/riscv64: using this host's tools"
 }
 
-@test "timers use them too, when the bundle is gone" {
+@test "timers keep using the bundled tools after the bundle is deleted" {
   rm -rf -- "${WORLD:?}"
   GENERATED="${WORLD_SUITE}/bundles" WORLD_INTACT=yes build_world "${three}"
   mkdir -p "${GENERATED}" "${BATS_TEST_TMPDIR}/"{systemd,lib} "${WORLD}/disk/host-1/etc/systemd/system"
@@ -78,7 +81,7 @@ setup() {
   printf '%s\n' "${BATS_TEST_TMPDIR}/systemd /run/systemd/system" "${BATS_TEST_TMPDIR}/lib /usr/local/lib" >"${WORLD}/mounts"
   applied "${three}/before/install-timer-on-host-1.sh"
   rm -rf -- "${GENERATED:?}"
-  run on_machine host-1 /usr/local/lib/plan-acme-host-1/before/snapshot-on-host-1.sh --apply
+  run on_machine host-1 /usr/local/lib/plan-acme-host-1/before/snapshot-on-host-1.sh --apply --verbose
   assert_ended 0
-  assert_output --partial 'The tools of this bundle are used: /usr/local/lib/plan-acme-host-1/tools/amd64'
+  assert_output --partial 'Using the bundled tools in /usr/local/lib/plan-acme-host-1/tools/amd64'
 }

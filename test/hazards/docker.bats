@@ -1,83 +1,93 @@
 #!/usr/bin/env bats
-# Docker is off or busy, and a Swarm that cannot be used as it is.
+# Docker is down or busy, or its Swarm cannot be used as it is.
 load ../scripts/case
 
-@test "Docker is down: 75, its output, and nothing is changed" {
+@test "phase 1 changes nothing while Docker is down" {
   build_world "${three}"
   set_state host/host-1/swarm down
   refused 75 'Cannot connect to the Docker daemon' "${prepare}"
-  assert_output --partial 'see docker info, then run this again; if Docker hangs, systemctl restart docker'
+  assert_fix 'if Docker hangs, systemctl restart docker'
 }
 
-swarm_is() {
+refuses_swarm_state() {
   build_world "${three}"
   set_state host/host-1/swarm "$1"
-  refused 78 "$2" "${prepare}"
+  refused "$2" "$3" "${prepare}"
 }
 
-while IFS='|' read -r word advice; do
-  bats_test_function --tags quick --description "a Swarm that is ${word}: 78, with its own advice" -- swarm_is "${word}" "${advice}"
+while IFS='|' read -r state exit_status advice; do
+  bats_test_function --tags quick --description "phase 1 gives advice for the Swarm state ${state}" -- \
+    refuses_swarm_state "${state}" "${exit_status}" "${advice}"
 done <<'CASES'
-locked|docker swarm unlock
-worker|docker node promote
-inactive|manages no Swarm
-error|manages no Swarm
+locked|78|docker swarm unlock
+worker|78|docker node promote
+inactive|78|there is no stack file
+pending|75|again in a minute
+error|78|systemctl restart docker
 CASES
 
-@test "an autolocked Swarm is not revived: Docker would leave it, and remove every container" {
-  build_world "${three}"
-  printf -- '-----BEGIN ENCRYPTED PRIVATE KEY-----\n' \
-    >"${WORLD}/disk/host-1/var/lib/docker/swarm/certificates/swarm-node.key"
-  run_script "${prepare}" --apply --fenced host-2,host-3
-  assert_refuses 78 'this Swarm is autolocked'
-  assert_not_ran 'docker (swarm|service|kill)'
-}
-
-@test "a Swarm with options of its own keeps them" {
+@test "a revived Swarm keeps its network settings" {
   build_world "${three}"
   printf '{"AdvertiseAddr":"192.168.104.77","DataPathAddr":"192.168.105.1","DataPathPort":4790}\n' \
     >"${WORLD}/disk/host-1/var/lib/docker/swarm/docker-state.json"
-  applied "${prepare}" --fenced host-2,host-3
+  applied "${prepare}" "${fenced[@]}"
   assert_ran 'swarm init --force-new-cluster --advertise-addr 192.168.104.77 --data-path-addr 192.168.105.1 --data-path-port 4790'
 }
 
-@test "Docker is busy now and then: asked again; busy for good: 75, and the next run goes on" {
+@test "a busy Docker is retried until the deadline, and the next run continues" {
   build_world "${three}"
   fault 'docker service scale*' fail '1 Error response from daemon: rpc error: code = DeadlineExceeded' 2
-  applied "${prepare}" --fenced host-2,host-3
-  assert_output --partial 'Docker does not answer: docker service'
-  fault 'docker service scale*' fail '1 Error response from daemon: rpc error: code = DeadlineExceeded' 8
-  run_script "${prepare}" --apply --fenced host-2,host-3
-  assert_refuses 75 'DeadlineExceeded'
-  applied "${prepare}" --fenced host-2,host-3
+  applied "${prepare}" "${fenced[@]}"
+  assert_output --partial 'Retrying docker service'
+  fault 'docker service scale*' fail '1 Error response from daemon: rpc error: code = DeadlineExceeded'
+  fails 75 DeadlineExceeded "${prepare}" "${fenced[@]}"
+  clear_faults
+  applied "${prepare}" "${fenced[@]}"
 }
 
-# busy BUNDLE/SCRIPT: in its world, each question to Docker, etcd or the API has no answer when it is first asked.
-busy() {
-  world_for "${1%%/*}" "${1#*/}"
+# Every request to Docker, etcd or the API times out the first time that it is made.
+survives_timeouts() {
+  local tries=0
+  world_before "$1"
   mkdir "${WORLD}/busy"
   run_script "$1" --apply "${OPTIONS_FOR[@]}"
-  # Where a second answer decides, the script asks to be run again.
-  while [[ "${status}" == 75 && "$((tries += 1))" -lt 4 ]]; do run_script "$1" --apply "${OPTIONS_FOR[@]}"; done
+  # A script may give up, but only with the status that means "run it again".
+  while [[ "${status}" == 75 && "$((tries += 1))" -lt 8 ]]; do run_script "$1" --apply "${OPTIONS_FOR[@]}"; done
   assert_ended 0
   assert_sound
 }
 
 for name in "${prepare}" "${restore}" "${rewrite}" "${start}" "${reattach}" "${verify}" "${remove}"; do
-  bats_test_function --description "a busy machine: ${name#*/}" -- busy "${name}"
+  bats_test_function --description "${name#*/} finishes on a busy machine" -- survives_timeouts "${name}"
 done
 
-@test "a machine that has left its Swarm has none to revive: phase 1 makes a new one from the stack file" {
-  # shellcheck disable=SC1090  # the function of the script
-  source <(sed -n '/^swarm_options() {/,/^}/p' "${GENERATED}/${prepare}")
-  docker() { echo inactive; }
-  assert_equal "$(swarm_options 192.168.104.1)" ''
-}
-
-@test "Swarm misses the end of a service while it replaces its task: it is asked until no task is left" {
+@test "a service is scaled down again until Swarm has cancelled its last task" {
   build_world "${three}"
   fault 'docker service ps*' answer 'task1' 2
-  applied "${prepare}" --fenced host-2,host-3
-  assert_output --partial 'Waiting for the tasks of control-plane_host-1'
+  applied "${prepare}" "${fenced[@]}"
   assert_equal "$(journal | grep -c 'docker service scale --detach control-plane_host-1=0')" 3
+}
+
+@test "a Swarm that is, or may be, autolocked is not revived, because Docker would remove every container" {
+  local key="${WORLD}/disk/host-1/var/lib/docker/swarm/certificates/swarm-node.key"
+  build_world "${three}"
+  echo '-----BEGIN ENCRYPTED PRIVATE KEY-----' >"${key}"
+  refused 78 'this Swarm is autolocked' "${prepare}"
+  rm -- "${key}"
+  refused 78 /var/lib/docker/swarm "${prepare}"
+}
+
+@test "phase 2 refuses if the service has been scaled up again" {
+  world_before "${restore}"
+  set_state service/control-plane_host-1/scale 1
+  refused 78 'control-plane_host-1 must be stopped' "${restore}"
+}
+
+@test "a returning host whose Swarm is locked or has failed is not told to remove itself" {
+  world_before "${reattach}"
+  set_state host/host-2/swarm locked
+  refused 78 'docker swarm unlock' "${reattach}"
+  set_state host/host-2/swarm error
+  refused 75 'systemctl restart docker' "${reattach}"
+  refute_output --regexp 'remove|--gone'
 }

@@ -1,18 +1,21 @@
 #!/usr/bin/env bats
-# The shell, the user and the copy with which a script is run.
+# The user, the shell and the copy with which a script is run.
 load ../scripts/case
 
-@test "not root: 77" {
+@test "the scripts and recover.sh must run as root" {
   build_world "${three}"
   find_script "${prepare}"
-  # Commands and script are read by anybody.
+  # The unprivileged user has to read the commands and the script.
   chmod a+X "${BATS_RUN_TMPDIR}" "${WORLD_SUITE%/*}" "${WORLD_SUITE}"
-  chmod -R a+rX "${WORLD_SUITE}"/{bin,tools,world,bundles/"${three}"} "${WORLD_SUITE}/bundles"
+  chmod a+rX "${WORLD_SUITE}/bundles"
+  chmod -R a+rX "${WORLD_SUITE}"/{bin,tools,world,bundles/"${three}"}
   run on_machine host-1 -c 'exec setpriv --reuid=65534 --clear-groups bash "$0" --apply' "${SCRIPT}"
-  assert_refuses 77 'not root'
+  assert_refuses 77 'must run as root'
+  run on_machine host-1 -c 'exec setpriv --reuid=65534 --clear-groups bash "$0" --yes' "${SCRIPT%/*}/recover.sh"
+  assert_refuses 77 'sudo bash recover.sh --yes'
 }
 
-@test "traced by set -x, which would show passwords: the trace ends before the first of them" {
+@test "bash -x does not reveal passwords" {
   build_world "${three}"
   find_script "${prepare}"
   run on_machine host-1 -x "${SCRIPT}" --fenced host-2,host-3
@@ -20,7 +23,7 @@ load ../scripts/case
   refute_output --partial 'secret'
 }
 
-@test "half a script does nothing" {
+@test "a truncated script does nothing" {
   local length part
   build_world "${three}"
   find_script "${prepare}"
@@ -36,19 +39,19 @@ load ../scripts/case
   assert_equal "$(changes)" ''
 }
 
-@test "proxies, Docker contexts, user settings and functions of the shell have no effect" {
+@test "the caller's proxies, Docker context, variables and functions have no effect" {
   build_world "${three}"
   WORLD_SHELL_ENV=('HTTPS_PROXY=http://127.0.0.1:9' 'DOCKER_CONTEXT=other' 'DOCKER_HOST=tcp://192.0.2.1:2375'
     'ETCDCTL_ENDPOINTS=https://192.0.2.1:2379' 'ETCD_NAME=other' 'CURL_HOME=/root' 'GREP_OPTIONS=-v'
     'JQ_COLORS=1' 'IFS=x' 'BASH_FUNC_docker%%=() { echo wrong; }'
     'BASH_FUNC_exec%%=() { echo wrong; }' 'BASH_FUNC_curl%%=() { echo wrong; }' 'CLEAN=1' 'CDPATH=/')
-  applied "${prepare}" --fenced host-2,host-3
+  applied "${prepare}" "${fenced[@]}"
   refute_output --partial 'wrong'
   WORLD_SHELL_ENV=('POSIXLY_CORRECT=1')
-  applied "${prepare}" --fenced host-2,host-3
+  applied "${prepare}" "${fenced[@]}"
 }
 
-@test "a terminal that is gone, and a reader that ends, such as less, stop nothing" {
+@test "a closed terminal or pager does not stop a script" {
   build_world "${three}"
   find_script "${prepare}"
   run on_machine host-1 -c 'bash "$0" --apply --fenced host-2,host-3 >/dev/full' "${SCRIPT}"
@@ -60,19 +63,19 @@ load ../scripts/case
   assert_sound
 }
 
-@test "a copy with Windows line ends says so and does nothing, and so does a script piped into bash: 64" {
+@test "a script with Windows line endings, or piped into bash, does nothing" {
   build_world "${three}"
   sed 's/$/\r/' "${GENERATED}/${prepare}" >"${WORLD}/tmp/copy"
   run on_machine host-1 "${WORLD}/tmp/copy" --apply
   assert_ended 64
-  assert_output --partial 'Copy this file again as it is'
+  assert_output --partial 'Copy this file again unchanged'
   run on_machine host-1 -c 'bash -s -- --apply <"$0"' "${GENERATED}/${prepare}"
   assert_ended 64
   assert_equal "$(journal)" ''
 }
 
-@test "SELinux: the restored data have the label of before" {
-  world_for "${three}" 02-restore-on-host-1.sh
+@test "the restored data gets the original's SELinux label" {
+  world_before "${restore}"
   mkdir -p "${WORLD}/selinux"
   echo 1 >"${WORLD}/selinux/enforce"
   echo "${WORLD}/selinux /sys/fs/selinux" >"${WORLD}/mounts"

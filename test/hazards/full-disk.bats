@@ -1,30 +1,30 @@
 #!/usr/bin/env bats
-# Too little space, before and in the middle of the work.
+# Too little disk space, before a script starts or while it runs.
 load ../scripts/case
 
-@test "no room for all that will be written: 78 before anything is stopped" {
+@test "phase 1 checks the free space before it stops anything" {
   build_world "${three}"
   set_state free 100000
-  refused 78 'KiB free, and' "${prepare}"
+  refused 78 'MiB free' "${prepare}"
 }
 
-@test "a disk that fills in phase 1: the words of the tool, and the next run does the rest" {
+@test "a disk that fills up in phase 1 is reported, and the next run continues" {
   build_world "${three}"
   options_for "${prepare}"
-  fault 'cp -aL *' fail "1 cp: error writing 'db': No space left on device" 1
+  fault 'cp -a * etcd *' fail "1 cp: error writing 'db': No space left on device" 1
   run_script "${prepare}" --apply "${OPTIONS_FOR[@]}"
   assert_refuses 1 'No space left on device'
-  assert_output --partial 'fix the cause shown above, then run this script again'
+  assert_fix 'then run this script again'
   fault 'etcdctl *snapshot save*' fail '1 Error: could not write snapshot: no space left on device' 1
   run_script "${prepare}" --apply "${OPTIONS_FOR[@]}"
   assert_refuses 1 'no space left on device'
-  assert [ ! -e "$(state_of host-1)/snapshot.db" ]
+  assert [ ! -e "$(run_dir host-1)/snapshot.db" ]
   assert_sound
   applied "${prepare}" "${OPTIONS_FOR[@]}"
 }
 
-@test "a disk that fills in phase 2, under the log too: it says why it stops, and the present etcd/ stays" {
-  world_for "${three}" 02-restore-on-host-1.sh
+@test "a disk that fills up in phase 2 is reported even without a log, and etcd/ stays in place" {
+  world_before "${restore}"
   rm -- "$(here plan-recovery/log)"
   ln -s /dev/full "$(here plan-recovery/log)"
   fault 'etcdutl snapshot restore*' fail '1 Error: write: no space left on device' 1
@@ -35,15 +35,16 @@ load ../scripts/case
   applied "${restore}"
 }
 
-@test "daily snapshots never take the space that a recovery would need: 78" {
+@test "backups never take the space that a recovery would need" {
   WORLD_INTACT=yes build_world "${three}"
   set_state free 100000
-  refused 78 'KiB free, and' "${three}/before/snapshot-on-host-1.sh"
+  refused 78 'MiB free' "${three}/before/snapshot-on-host-1.sh"
 }
 
-@test "a full database: its alarm is ended before the service starts, so that the API answers" {
-  world_for "${three}" 03-rewrite-on-host-1.sh
+@test "a database at its quota is defragmented, however long that takes, and its alarm is disarmed" {
+  world_before "${rewrite}"
   set_state alarms 'memberID:10276657743932975437 alarm:NOSPACE'
+  fault 'etcdctl *defrag*' slow 1700
   applied "${rewrite}"
   assert_order 'etcdctl .*defrag' 'etcdctl .*alarm disarm'
 }

@@ -1,31 +1,25 @@
 #!/usr/bin/env bats
-# Tools that are missing, do not run, or are of another release.
+# Tools that are missing or have the wrong version.
 load ../scripts/case
 
-# without COMMAND: a machine that has all others.
-without() {
-  cp -a -- "${WORLD_SUITE}/bin" "${WORLD}/bin"
-  rm -- "${WORLD}/bin/$1"
-}
-
-tool_is_missing() {
+refuses_without() {
   build_world "${three}"
-  without "$1"
-  refused 69 "there is no $1" "${prepare}"
+  uninstall "$1"
+  refused 69 "$1 is not installed" "${prepare}"
 }
 
-for name in etcd etcdctl etcdutl docker jq curl openssl ip; do
-  bats_test_function --tags quick --description "${name} is missing: 69, by name" -- tool_is_missing "${name}"
+for name in etcd etcdctl etcdutl docker jq curl openssl ip flock; do
+  bats_test_function --tags quick --description "phase 1 reports that ${name} is missing" -- refuses_without "${name}"
 done
 
-@test "etcd tools of 3.5 and of 3.7: 69" {
+@test "etcd tools of versions 3.5 and 3.7 are refused" {
   local tool release
   build_world "${three}"
   for release in 3.5.16 3.7.0; do
     for tool in etcd etcdctl etcdutl; do
       rm -f -- "${WORLD}"/state/version-*
       set_state "version-${tool}" "${release}"
-      refused 69 "install ${tool} of release 3.6" "${prepare}"
+      refused 69 "${tool} 3.6 is required" "${prepare}"
     done
   done
 }

@@ -1,180 +1,201 @@
 #!/usr/bin/env bats
 # bats file_tags=quick
-# The quorum is lost only if too few voters can run. An answer that is missing, late or refused proves nothing.
+# Quorum is lost only if too few voters can run. A missing, late or refused answer proves nothing.
 load ../scripts/case
 
-# answers HOST WORD: this host is on, and its Control Plane is as the world calls it.
-answers() {
-  set_state "host/$1/power" on
-  set_state "host/$1/cp" "$2"
-  set_state "host/$1/api" up
-}
-
-@test "the cluster has a leader: 78" {
+@test "a cluster with a leader is refused" {
   WORLD_INTACT=yes build_world "${three}"
-  refused 78 'has a leader, or serves a cluster' "${prepare}"
+  refused 78 'has a leader: quorum is not lost' "${prepare}"
 }
 
-@test "the cluster has a leader on the other side of a cut: 78" {
+@test "a leader on the other side of a partition is found" {
   build_world "${three}"
-  answers host-2 intact
-  refused_with 78 'host-2 has a leader, or serves a cluster' "${prepare}" --fenced host-3
+  set_control_plane host-2 intact
+  refused_with 78 'host-2 has a leader: quorum is not lost' "${prepare}" --fenced host-3
 }
 
-@test "the API of another host serves a cluster, and its etcd cannot be reached: 78" {
+@test "a serving API counts as a leader, even if its etcd does not answer" {
   build_world "${three}"
-  answers host-2 intact
+  set_control_plane host-2 intact
   fault 'curl *192.168.104.2:2379/health*' hang
-  refused_with 78 'host-2 has a leader, or serves a cluster' "${prepare}" --fenced host-3
+  refused_with 78 'host-2 has a leader: quorum is not lost' "${prepare}" --fenced host-3
 }
 
-@test "the leader was lost a moment ago, and the others can elect one: 78" {
+@test "a leaderless majority is refused, because it can elect a leader" {
   build_world "${three}"
-  answers host-2 stuck
-  answers host-3 stuck
-  refused 78 '3 of 3 voters can run, and 2 are needed for a leader' "${prepare}"
-  assert_output --partial 'nothing is lost'
+  set_control_plane host-2 stuck
+  set_control_plane host-3 stuck
+  refused 78 '3 of 3 voting members can run, 2 required' "${prepare}"
+  assert_output --partial 'quorum is not lost'
 }
 
-@test "a host is confirmed as stopped and runs: it counts, 78" {
+@test "a host that is running counts, even if --fenced names it" {
   build_world "${three}"
-  answers host-2 stuck
-  refused_with 78 '2 of 3 voters can run' "${prepare}" --fenced host-2,host-3
+  set_control_plane host-2 stuck
+  refused_with 78 '2 of 3 voting members can run' "${prepare}" "${fenced[@]}"
 }
 
-@test "members are paused, and serve a cluster: 78" {
+@test "a serving cluster whose health checks time out is refused" {
   WORLD_INTACT=yes build_world "${three}"
   fault 'curl *192.168.104.*:2379/health*' hang
-  refused 78 'has a leader, or serves a cluster' "${prepare}"
+  refused 78 'has a leader: quorum is not lost' "${prepare}"
 }
 
-@test "a network is cut, and this host is on the small side: 78, unless a person says that the others are off" {
+@test "unreachable servers must be confirmed as fenced" {
   build_world "${three}"
-  refused_with 78 'host-2 is not confirmed as stopped' "${prepare}"
+  refused_with 78 'host-2 is not confirmed as fenced' "${prepare}"
   assert_output --partial 'add --fenced host-2,host-3'
-  refused_with 78 'host-3 is not confirmed as stopped' "${prepare}" --fenced host-2
+  refused_with 78 'host-3 is not confirmed as fenced' "${prepare}" --fenced host-2
   allowed "${prepare}"
-  assert_output --partial 'asks you to confirm that host-2 and host-3 are off: --fenced host-2,host-3'
+  assert_output --partial 'unless you add --fenced host-2,host-3'
 }
 
-@test "a person types the names of the hosts that are off" {
+@test "fencing can be confirmed by typing the host names" {
   build_world "${three}"
   printf 'host-2\nhost-3\n' >"${BATS_TEST_TMPDIR}/typed"
   WORLD_INPUT="${BATS_TEST_TMPDIR}/typed" applied "${prepare}"
-  assert_output --partial 'The quorum is lost: 1 of 3 voters can run'
+  assert_output --partial 'Quorum lost: 1 of 3 voting members can run'
 }
 
-@test "a firewall refuses connections: a closed port alone proves nothing, 78" {
+@test "a refused connection does not prove that a host is off" {
   build_world "${three}"
-  answers host-2 off
-  refused_with 78 'host-2 is not confirmed as stopped' "${prepare}" --fenced host-3
+  set_control_plane host-2 off
+  refused_with 78 'host-2 is not confirmed as fenced' "${prepare}" --fenced host-3
 }
 
-@test "--fenced names no other server host: 64" {
+@test "--fenced accepts only the other servers" {
   build_world "${three}"
-  refused_with 64 'host-9 is no other server host' "${prepare}" --fenced host-2,host-9
-  refused_with 64 'host-1 is no other server host' "${prepare}" --fenced host-1
+  refused_with 64 'host-9, which is not one of the other servers' "${prepare}" --fenced host-2,host-9
+  refused_with 64 'host-1, which is not one of the other servers' "${prepare}" --fenced host-1
 }
 
 @test "--fenced can be repeated" {
   build_world "${three}"
   allowed "${prepare}" --fenced host-2 --fenced host-3
-  refute_output --partial 'asks you to confirm'
+  refute_output --partial 'asked to confirm'
 }
 
-@test "an etcd that has had no leader since its start answers nobody, and names its voters at its peer port" {
+@test "a member that restarted without a leader is read at its peer port" {
   build_world "${three}"
   set_state host/host-1/mute waits
-  allowed "${prepare}" --fenced host-2,host-3
-  assert_output --partial 'host-1: running'
+  allowed "${prepare}" "${fenced[@]}" --verbose
+  assert_output --partial 'host-1: running, revision 4321'
 }
 
-@test "an etcd that hangs, and one that is its own only voter and has no leader: no answer, 75" {
+@test "neither a stalled member nor a sole voter counts as leaderless" {
   build_world "${three}"
   set_state host/host-1/mute yes
-  refused 75 'no clear answer from host-1' "${prepare}"
+  refused 75 'host-1 accepts connections but does not answer' "${prepare}"
   set_state host/host-1/mute waits
   sed -i 1q "${WORLD}/state/members/old"
-  refused 75 'no clear answer from host-1' "${prepare}"
+  refused 78 '1 of 1 voting members can run' "${prepare}"
 }
 
-@test "the service runs here, and does not answer at the ports of the inventory: 75" {
+@test "a running service that is silent on the inventory's ports is refused" {
   build_world "${three}"
   set_state host/host-1/cp off
-  refused 75 'runs here, and does not answer where the inventory says' "${prepare}"
+  refused 75 'does not answer on the ports in the inventory' "${prepare}"
 }
 
-@test "a cluster that has grown: its own members count, and not the hosts of the inventory" {
-  local number
+@test "an alarm does not hide whether there is a leader" {
   build_world "${three}"
-  for number in 8 9; do
-    printf '%015d|started|host-%s|https://192.168.104.%s:2380|https://192.168.104.%s:2379|false\n' \
-      "${number}" "${number}" "${number}" "${number}" >>"${WORLD}/state/members/old"
-  done
-  answers host-2 stuck
-  set_state host/host-1/swarm manager
-  set_state host/host-2/swarm manager
-  allowed "${prepare}" --fenced host-3
-  assert_output --partial '2 of 5 voters can run, and 3 are needed'
-}
-
-@test "an alarm does not hide that there is no leader" {
-  build_world "${three}"
-  allowed "${prepare}" --fenced host-2,host-3
+  allowed "${prepare}" "${fenced[@]}"
   assert_ran 'curl .*/health.*exclude=NOSPACE.*exclude=CORRUPT'
 }
 
-@test "most managers of the Swarm are no server hosts, and run: it keeps its leader" {
+@test "a Swarm that has a majority of other managers is not revived" {
   build_world "${three}"
   set_state host/host-1/swarm manager
   set_state more-managers '192.168.104.7:2377 192.168.104.8:2377'
-  applied "${prepare}" --fenced host-2,host-3
+  applied "${prepare}" "${fenced[@]}"
   assert_not_ran 'docker swarm init'
 }
 
-@test "for half a minute after a loss Docker answers as if its Swarm had a leader: arithmetic knows better" {
+@test "a Swarm without a majority is revived, even while Docker still answers" {
   build_world "${three}"
-  fault 'docker node ls' answer 'ID HOSTNAME' 3
-  applied "${prepare}" --fenced host-2,host-3
+  fault 'docker node ls --quiet' answer nd1xhost1 3
+  applied "${prepare}" "${fenced[@]}"
   assert_ran 'docker swarm init --force-new-cluster'
 }
 
-@test "half of an even number of Swarm managers is off: the Swarm is lost, although Docker still answers" {
-  # shellcheck disable=SC1090  # the function of the script
-  source <(sed -n '/^swarm_is_lost() {/,/^}/p' "${GENERATED}/${prepare}")
-  docker() { printf 'host-%s:2377\n' 2 3 4; }
-  read_leader() { echo leader; }
-  await() { [[ "$(read_leader)" == "$2" ]]; }
-  is_open() { [[ "$1" == host-2:* ]]; }
-  assert_equal "$(swarm_is_lost)" yes
-  is_open() { [[ "$1" != host-2:* ]]; }
-  assert_equal "$(swarm_is_lost)" no
-}
-
-@test "managers that were confirmed as off are on, and have a leader: nobody makes a second Swarm" {
+@test "a Swarm whose managers are up and have a leader is not revived" {
   build_world "${three}"
   for host in host-1 host-2 host-3; do
     set_state "host/${host}/power" on
     set_state "host/${host}/swarm" manager
   done
-  applied "${prepare}" --fenced host-2,host-3
+  applied "${prepare}" "${fenced[@]}"
   assert_not_ran 'docker swarm init'
 }
 
-@test "managers that were confirmed as off are on, without a leader: 75" {
+@test "a Swarm whose managers are up but have no leader is waited for" {
   build_world "${three}"
   for host in host-2 host-3; do
     set_state "host/${host}/power" on
     set_state "host/${host}/swarm" leaderless
   done
-  refused 75 '2 of its 2 other managers are on' "${prepare}"
+  refused 75 '2 of the 2 other managers up' "${prepare}"
 }
 
-@test "an etcd without a leader that does not name its members is unclear, and never a cluster of none" {
-  # shellcheck disable=SC1090  # the function of the script
-  source <(sed -n '/^ask_etcd() {/,/^}/p' "${GENERATED}/${prepare}")
-  is_open() { :; }
-  ask() { if [[ "$*" == */health* ]]; then echo '{"health":"false","reason":"RAFT NO LEADER"}'; fi; }
-  run ask_etcd host-2 http://h:3000 https://h:2379 https://h:2380
-  assert_output --partial 'host-2 unclear'
+@test "a Swarm with exactly half of its managers has lost quorum" {
+  build_world "${three}"
+  set_state host/host-1/swarm manager
+  set_state more-managers 192.168.104.7:2377
+  allowed "${prepare}" "${fenced[@]}"
+  assert_output --partial 'Revive the Swarm'
+}
+
+@test "a leaderless member that does not list its voters is inconclusive" {
+  build_world "${three}"
+  fault 'curl */members' answer '[]'
+  refused 75 'host-1 accepts connections but does not answer' "${prepare}"
+}
+
+@test "etcd's member list counts, not the inventory's servers" {
+  build_world "${three}"
+  set_control_plane host-2 stuck
+  sed -i '/|host-2|/s/false$/true/' "${WORLD}/state/members/old"
+  set_state host/host-1/swarm manager
+  allowed "${prepare}" --fenced host-3
+  assert_output --partial '1 of 2 voting members can run, 2 required'
+}
+
+@test "a stopped member that would complete a majority is not recovered" {
+  build_world "${three}"
+  stop_container host-1
+  set_control_plane host-2 stuck
+  refused 78 '2 of 3 voting members can run' "${prepare}"
+}
+
+@test "a voter that the inventory lacks does not count as dead" {
+  build_world "${three}"
+  add_member old 22
+  refused 78 'host-22 is a server of this cluster' "${prepare}"
+  # With no member running, only the stored host entries can tell.
+  stop_container host-1
+  set_state record/host-22 server
+  fails 78 'host-22 is a server of this cluster' "${prepare}" "${fenced[@]}"
+  assert_not_ran 'M host-1 docker'
+}
+
+@test "the servers are probed again after the operator has answered" {
+  build_world "${three}"
+  printf 'host-2\nhost-3\n' >"${BATS_TEST_TMPDIR}/typed"
+  fault 'df *' run 'put host/host-2/power on; put host/host-2/cp stuck' 1
+  WORLD_INPUT="${BATS_TEST_TMPDIR}/typed" fails 78 '2 of 3 voting members can run' "${prepare}"
+  assert_equal "$(changes)" ''
+  set_control_plane host-2 uninitialised
+  fault 'df *' run 'switched_off host-2' 1
+  echo host-3 >"${BATS_TEST_TMPDIR}/typed"
+  WORLD_INPUT="${BATS_TEST_TMPDIR}/typed" fails 78 'host-2 is not confirmed as fenced' "${prepare}"
+  assert_equal "$(changes)" ''
+}
+
+@test "phase 4 does not start next to an old majority that is leaderless or stalled" {
+  local host
+  world_before "${start}"
+  for host in host-2 host-3; do set_control_plane "${host}" stuck; done
+  refused 78 'host-2 host-3 can elect a leader' "${start}"
+  for host in host-2 host-3; do set_state "host/${host}/mute" yes; done
+  refused 75 'host-2 accepts connections but does not answer' "${start}"
 }

@@ -1,31 +1,27 @@
 #!/usr/bin/env bats
-# A host comes back: is there a recovery, is it that of this plan, and can its own data do harm?
+# A lost host comes back: it must rejoin only the restored cluster, and never start with its old data.
 load ../scripts/case
 
-@test "a cluster that never lost its quorum: 78, and no host is cleared or removed" {
+@test "no host is cleared or removed in a cluster that never lost quorum" {
   WORLD_INTACT=yes build_world "${three}"
-  refused 78 'is not one that this plan restored' "${reattach}"
-  refused 78 'is not one that this plan restored' "${remove}"
-  refused 78 'is not one that this plan restored' "${verify}"
+  refused 78 'was not restored by this plan' "${reattach}"
+  refused 78 'was not restored by this plan' "${remove}"
+  refused 78 'was not restored by this plan' "${verify}"
 }
 
-@test "a cluster that another plan has restored: 78" {
-  host_2_returns
-  set_state "recovered/$(<"${WORLD}/state/current")" other-host-1-000000000000-1
-  refused 78 'is not one that this plan restored' "${reattach}"
-}
-
-@test "a host whose record was removed: 78, and the scripts that make it a new host" {
-  host_2_returns
+@test "a removed host is told how to join as a new one" {
+  world_before "${reattach}"
+  rm -- "${WORLD}/state/record/host-2"
+  refused 78 'the cluster has no host entry for host-2' "${reattach}"
+  assert_fix if-needed/03-join-on-host-2.sh
   rm -- "${WORLD}"/state/users/*/host-host-2
-  refused 78 'the cluster refuses this host: authentication failed' "${reattach}"
-  assert_output --partial 'run if-needed/01-remove-host-2-on-host-1.sh on host-1, then if-needed/03-join-on-host-2.sh here'
+  refused 78 'password: authentication failed' "${reattach}"
+  assert_fix 'recover.sh --gone host-2'
 }
 
-@test "lost hosts are switched on in the middle: none starts with its old data, and all are recovered" {
+@test "hosts that are powered on during the recovery do not start with their old data" {
   local script
-  build_world "${three}"
-  act_on 01-prepare-on-host-1.sh
+  world_after "${prepare}"
   switch_on host-2
   switch_on host-3
   for script in 02-restore-on-host-1 03-rewrite-on-host-1 04-start-on-host-1 05-reattach-on-host-2 \
@@ -36,44 +32,56 @@ load ../scripts/case
   assert_equal "$(members_now | wc -l)" 3
 }
 
-@test "a lost host is switched on after phase 4, and waits: Swarm cannot start it before its script has run" {
-  host_2_returns
+@test "a host that is powered on after phase 4 is held until its script has run" {
+  world_before "${reattach}"
   assert_equal "$(<"${WORLD}/state/service/control-plane_host-2/task-state")" rejected
   assert_equal "$(<"${WORLD}/state/host/host-2/cp")" off
   applied "${reattach}"
 }
 
-@test "the Docker of the host runs, and starts no container: 75 with the remedy" {
-  host_2_returns
+@test "a Docker that starts no container is reported" {
+  world_before "${reattach}"
   fault 'docker ps --quiet*' answer ''
-  run_script "${reattach}" --apply
-  assert_refuses 75 'the API of host-2; if there is no container, systemctl restart docker: no container, not 200'
-  rm -- "${WORLD}"/faults/*
+  fails 75 'no container' "${reattach}"
+  assert_fix 'systemctl restart docker'
+  clear_faults
   applied "${reattach}"
 }
 
-@test "the join fails half-way: running the script again begins another attempt" {
-  host_2_returns
+@test "a failed reattachment can be repeated" {
+  world_before "${reattach}"
   set_state host/host-2/join-fails 1
-  run_script "${reattach}" --apply
-  assert_refuses 75 'Timed out'
+  fails 75 'host-2 did not join' "${reattach}"
   applied "${reattach}"
   assert_equal "$(members_now | wc -l)" 2
 }
 
-@test "a host that another attempt made a learner: the entry is dropped before it joins" {
-  host_2_returns
-  in_world add_member "$(<"${WORLD}/state/current")" host-2
-  sed -i '/host-2/s/started/unstarted/; /host-2/s/false$/true/' "${WORLD}/state/members/$(<"${WORLD}/state/current")"
+@test "a learner from an earlier attempt is removed first" {
+  world_before "${reattach}"
+  in_world add_member "$(get_state current)" host-2
+  sed -i '/host-2/s/started/unstarted/; /host-2/s/false$/true/' "${WORLD}/state/members/$(get_state current)"
   applied "${reattach}"
   assert_ran 'etcdctl .*member remove'
   assert_equal "$(members_now | wc -l)" 2
 }
 
-@test "a host that votes with another disk: 78, its data stay" {
-  host_2_returns
-  in_world add_member "$(<"${WORLD}/state/current")" host-2
-  run_script "${reattach}" --apply
-  assert_refuses 78 'votes, but not with this disk'
-  assert [ -e "${WORLD}/disk/host-2/${data}/etcd/member/snap/db" ]
+@test "a host that already votes with another disk is refused" {
+  world_before "${reattach}"
+  in_world add_member "$(get_state current)" host-2
+  refused 78 'but not with this disk' "${reattach}"
+}
+
+@test "a host that cannot reach the restored etcd is told to retry, not to remove itself" {
+  world_before "${reattach}"
+  fault 'etcdctl *' hang
+  refused 75 'does not answer' "${reattach}"
+  refute_output --regexp 'remove|--gone'
+}
+
+@test "reattaching next to a running old cluster reports the split brain and its data loss" {
+  world_before "${reattach}"
+  set_control_plane host-3 intact
+  allowed "${reattach}"
+  assert_output --partial 'split brain: host-3 is serving the old cluster'
+  assert_output --partial 'Data loss: '
 }

@@ -1,23 +1,32 @@
 #!/usr/bin/env bats
 # bats file_tags=quick
-# A script that is run on another machine than its own.
+# A script that is run on the wrong machine.
 load ../scripts/case
 
-@test "another machine by its address: 78, and what to do if it has changed" {
+@test "a machine with another address is told how to add the right one" {
   build_world "${three}"
   set_state host/host-1/addresses 192.168.104.9
-  refused 78 'does not have the address 192.168.104.1' "${prepare}"
+  refused 78 "does not have host-1's address 192.168.104.1" "${prepare}"
   assert_output --partial 'ip address add 192.168.104.1'
 }
 
-@test "the data directory of another host, copied here: 78" {
+@test "another host's data directory is refused" {
   build_world "${three}"
   sed -i s/host-host-1/host-host-2/ "$(here generated.config.json)"
-  refused 78 'belongs to host-host-2' "${prepare}"
+  refused 78 'belongs to etcd user host-host-2' "${prepare}"
 }
 
-@test "a machine without the data directory: 78" {
+@test "a machine without the data directory is refused" {
   build_world "${three}"
   rm -r -- "$(here)"
-  refused 78 "this machine has no /${data}" "${prepare}"
+  refused 78 "/${data} holds no Control Plane data" "${prepare}"
+}
+
+@test "a machine with another machine ID is refused until it is declared a replacement" {
+  local script="${five}/01-prepare-on-eu-1.sh"
+  build_world "${five}"
+  echo ffffffffffffffffffffffffffffffff >"${WORLD}/disk/eu-1/etc/machine-id"
+  refused 78 "this machine's ID is ffffffffffffffffffffffffffffffff" "${script}"
+  on_machine eu-1 -c "${output##*replacement: }"
+  allowed "${script}"
 }

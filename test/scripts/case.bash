@@ -71,6 +71,12 @@ world_with_two_voters() {
   kept applied "${three}/if-needed/02-remove-host-3-on-host-1.sh"
 }
 
+# Compiles the bundle `seven`: seven servers, of which host-1 to host-3 have survived.
+compile_seven() {
+  compile_variant seven "${three}" '.hosts = [range(1; 8) | {id: "host-\(.)", addresses: ["192.168.104.\(.)"],
+    mode: "server", state: (if . <= 3 then "alive" else "returning" end)}]'
+}
+
 # ---- events
 
 lose_hosts() {
@@ -175,12 +181,12 @@ recovered() {
   assert_sound
 }
 
-# run_function BUNDLE/SCRIPT CODE runs the code in place of the script's preflight checks. Only its stdout is kept.
+# run_function BUNDLE/SCRIPT CODE runs the code in place of the script's preflight checks.
 run_function() {
   find_script "$1"
   {
     head -n -1 -- "${SCRIPT}"
-    printf 'preflight() {\n%s\nexit\n}\nmain 3>/dev/null\n' "$2"
+    printf 'preflight() {\n%s\nexit\n}\nmain\n' "$2"
   } >"${WORLD}/tmp/function.sh"
   run on_machine "${HOST}" "${WORLD}/tmp/function.sh"
 }

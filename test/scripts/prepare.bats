@@ -1,79 +1,108 @@
 #!/usr/bin/env bats
-# Phase 1: the Swarm has a leader, everything old is stopped, and there is a snapshot of all that this host had.
+# Phase 1: saves a snapshot of this host's data, gives the Swarm a leader, and stops the old members.
 load case
 
-@test "the snapshot has all that this host had, and its data are as they were" {
+@test "phase 1 saves the latest revision before it stops anything, and leaves the data untouched" {
   build_world "${three}"
-  data_tree host-1 >"${BATS_TEST_TMPDIR}/tree"
-  proved "${prepare}"
-  data_tree host-1 | diff "${BATS_TEST_TMPDIR}/tree" -
-  assert_file_contains "${WORLD}/said/applied" 'The snapshot has revision 4321'
+  save_data_tree host-1
+  world_after "${prepare}"
+  assert_same_data_tree host-1
+  assert_equal "$(get_revision "$(run_dir host-1)/snapshot.db")" 4321
+  assert_order 'etcdutl snapshot status' 'M host-1 docker'
   assert_equal "$(in_world scale_of host-1) $(in_world scale_of host-2) $(in_world scale_of host-3)" '0 0 0'
 }
 
-@test "what this host had received, and was perhaps never committed, is said before anything is set aside" {
+@test "phase 1 reports uncommitted log entries, and a backup that is newer than the data" {
   build_world "${three}"
   set_state uncommitted 3
-  applied "${prepare}" --fenced host-2,host-3
-  assert_output --partial 'Left out: 3 entries'
+  in_world saved_snapshot "$(here plan-recovery/snapshots/newer.db)" 5000
+  applied "${prepare}" "${fenced[@]}"
+  assert_line --regexp 'Data loss: .*revision 4321 .*log entries here: 3'
+  assert_line --regexp 'WARNING: .*newer.db has a higher revision \(5000\)'
 }
 
-@test "damaged data: the words of etcd, and nothing is set aside" {
-  build_world "${three}"
-  data_tree host-1 >"${BATS_TEST_TMPDIR}/tree"
-  fault 'etcd --data-dir*' fail '2 panic: freepages: failed to get all reachable pages (page 7: multiple references)'
-  run_script "${prepare}" --apply --fenced host-2,host-3
-  assert_refuses 78 'failed to get all reachable pages'
-  assert_sound
-  data_tree host-1 | diff "${BATS_TEST_TMPDIR}/tree" -
+# salvage_fails STATUS MESSAGE: phase 1 gives up before it changes Docker, and leaves no copy behind.
+salvage_fails() {
+  fails "$1" "$2" "${prepare}" "${fenced[@]}"
+  assert_not_ran 'M host-1 docker'
   assert [ ! -e "$(here plan-recovery/seal)" ]
-  rm -- "${WORLD}"/faults/*
-  applied "${prepare}" --fenced host-2,host-3
+  assert [ ! -e "$(run_dir host-1)/copy" ]
+  clear_faults
 }
 
-@test "after a power cut the database is older than the newest raft snapshot: etcd reads its log instead" {
+@test "damaged data is reported with etcd's error, and nothing is stopped" {
   build_world "${three}"
-  : >"$(here etcd/member/snap/0000000000000002-00000000000f4242.snap)"
+  save_data_tree host-1
+  fault 'etcd --data-dir*' fail '2 panic: freepages: failed to get all reachable pages (page 7: multiple references)'
+  salvage_fails 78 'failed to get all reachable pages'
+  fault 'etcdutl snapshot status*' fail '1 Error: snapshot file integrity check failed'
+  salvage_fails 78 'the snapshot of etcd/ is damaged'
+  assert_same_data_tree host-1
+  applied "${prepare}" "${fenced[@]}"
+}
+
+@test "a temporary etcd that is killed does not count as damaged data" {
+  build_world "${three}"
+  touch "$(here etcd/member/snap/1.snap)"
+  fault 'etcd --data-dir*' fail '137 {"level":"info","msg":"saved snapshot"}'
+  salvage_fails 75 'exited without reporting an error'
+  assert_not_ran 'mv .*1.snap'
+}
+
+@test "data that rejects the configured password is refused" {
+  build_world "${three}"
+  set_state users/old/host-host-1 another-password
+  salvage_fails 78 'does not accept the password'
+}
+
+@test "data that keeps changing is not salvaged" {
+  build_world "${three}"
+  fault 'cp -a * etcd *' run 'echo entry >>etcd/member/wal/1.wal'
+  salvage_fails 75 'etcd/ kept changing'
+}
+
+@test "a write between the copy and the stop is included in the snapshot" {
+  build_world "${three}"
+  fault 'docker swarm init*' run 'give_etcd host-1 old 4400' 1
+  applied "${prepare}" "${fenced[@]}"
+  assert_equal "$(get_revision "$(run_dir host-1)/snapshot.db")" 4400
+}
+
+@test "a database that is older than the newest raft snapshot is recovered from the log" {
+  local raft_snapshot='etcd/member/snap/0000000000000002-00000000000f4242.snap'
+  build_world "${three}"
+  touch "$(here "${raft_snapshot}")"
   fault 'etcd --data-dir*' fail '2 panic: failed to recover v3 backend from snapshot' 1
-  applied "${prepare}" --fenced host-2,host-3
-  assert_output --partial 'It is started again without'
-  assert [ -e "$(here etcd/member/snap/0000000000000002-00000000000f4242.snap)" ]
+  applied "${prepare}" "${fenced[@]}"
+  assert_output --partial 'Retrying on the copy without'
+  assert [ -e "$(here "${raft_snapshot}")" ]
 }
 
-@test "the machine has started again, and its Docker waits for other managers: the Swarm is revived" {
+@test "phase 1 refuses while the temporary etcd's port is taken" {
   build_world "${three}"
-  set_state host/host-1/swarm recovering
-  set_state host/host-1/cp off
-  set_state host/host-1/container ''
-  applied "${prepare}" --fenced host-2,host-3
+  fault 'connect * 127.0.0.1 32379' answer ''
+  refused 75 'the temporary etcd needs 127.0.0.1:32379' "${prepare}"
+}
+
+@test "after a reboot, a Swarm that is waiting for its lost managers is revived" {
+  build_world "${three}"
+  reboot_host host-1
+  applied "${prepare}" "${fenced[@]}"
   assert_ran 'M host-1 docker swarm init --force-new-cluster'
 }
 
-@test "the Swarm has lost its managers a second time before phase 4: phase 1 gives it a leader, and keeps the rest" {
-  world_for "${three}" 04-start-on-host-1.sh
+@test "a Swarm that loses its leader again before phase 4 is revived by phase 1" {
+  world_before "${start}"
   set_state host/host-1/swarm leaderless
   refused 75 'the Swarm has no leader' "${start}"
-  assert_output --partial 'run 01-prepare-on-host-1.sh again'
-  applied "${prepare}" --fenced host-2,host-3
+  assert_fix 'run 01-prepare-on-host-1.sh again'
+  applied "${prepare}" "${fenced[@]}"
   applied "${start}"
 }
 
-@test "a drained node: it takes tasks again, so that the service can start in phase 4" {
+@test "a drained node is activated, so that phase 4 can start the service" {
   build_world "${three}"
   set_state node/nd1xhost1/availability drain
-  applied "${prepare}" --fenced host-2,host-3
-  assert_equal "$(<"${WORLD}/state/node/nd1xhost1/availability")" active
-}
-
-@test "of the saved snapshot and the data of this host, the one with more is taken" {
-  build_world five-servers-and-clients
-  options_for five-servers-and-clients/01-prepare-on-eu-1.sh
-  applied five-servers-and-clients/01-prepare-on-eu-1.sh "${OPTIONS_FOR[@]}"
-  assert_equal "$(grep -ac revision=4321 "${WORLD}"/disk/eu-1/srv/pgedge*/control-plane/plan-recovery/prod-*/snapshot.db)" 1
-}
-
-@test "total loss: there is no stack file: 78 before anything" {
-  build_world total-loss
-  rm -- "${WORLD}/disk/node-1/root/control-plane.yaml"
-  refused 78 'there is no stack file /root/control-plane.yaml' total-loss/01-prepare-on-node-1.sh
+  applied "${prepare}" "${fenced[@]}"
+  assert_equal "$(get_state node/nd1xhost1/availability)" active
 }

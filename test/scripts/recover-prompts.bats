@@ -1,158 +1,144 @@
 #!/usr/bin/env bats
-# recover.sh with scripts that only note their calls: what it runs, asks and says. test/scripts/recover.bats has the real ones.
-
-setup_file() {
-  cd "${BATS_TEST_DIRNAME}/../.."
-  for each in three-servers-two-lost five-servers-and-clients; do
-    mkdir -p "${BATS_FILE_TMPDIR}/${each}"
-    node_modules/.bin/tsx test/monitoring/emit.ts "generated/${each}/inventory.json" "${BATS_FILE_TMPDIR}/${each}"
-  done
-}
+# What recover.sh runs, asks and prints, with scripts that only record their calls. recover.bats uses the real ones.
+load case
 
 setup() {
-  bats_load_library bats-support
-  bats_load_library bats-assert
-  take three-servers-two-lost 192.168.104.1
+  stub_bundle "${three}"
 }
 
-# take BUNDLE ADDRESS: a machine with this address has the bundle, whose scripts have all work to do.
-take() {
+# Builds the bundle's world, and a copy of the bundle in which every script has changes pending.
+stub_bundle() {
   local script
-  rm -rf -- "${BATS_TEST_TMPDIR:?}"/*
-  room="${BATS_TEST_TMPDIR}/a bundle"
-  mkdir -p "${room}" "${BATS_TEST_TMPDIR}/bin"
-  sed "s#PATH='#PATH='${BATS_TEST_TMPDIR}/bin:#" "${BATS_FILE_TMPDIR}/$1/recover.sh" >"${room}/recover.sh"
-  be_at "$2"
-  cat >"${BATS_TEST_TMPDIR}/script" <<'SCRIPT'
-#!/usr/bin/env bash
+  build_world "$1"
+  copy="${WORLD}/tmp/a bundle"
+  mkdir -p "${copy}/if-needed"
+  cp -- "${GENERATED}/$1/recover.sh" "${copy}/"
+  cat >"${WORLD}/tmp/stub" <<'STUB'
 name="${0##*/}"
-echo "${name} $*" >>ran
+echo "${name}" "$@" >>calls
 if [[ -e "done.${name}" ]]; then exit 0; fi
-if [[ -e "early.${name}" ]]; then echo 'STOP: run another one first' && exit 78; fi
-if [[ "$*" != *--apply* ]]; then echo "the page of ${name}" && exit 3; fi
-if [[ -e "asks.${name}" ]]; then read -rp 'Type host-2: ' typed && echo "typed ${typed}"; fi
-touch "done.${name}"
-SCRIPT
-  while IFS= read -r script; do
-    cp -- "${BATS_TEST_TMPDIR}/script" "${room}/${script}"
-  done < <(sed -n "s/^  '\([0-9a-z-]*\.sh\) .*/\1/p" "${room}/recover.sh")
+if [[ -e "refuse.${name}" ]]; then echo 'ERROR: run another script first' && exit 78; fi
+if [[ "$*" != *--apply* ]]; then exit 3; fi
+if [[ -e "ask.${name}" ]]; then read -rp 'Type host-2: ' typed && echo "typed ${typed}"; fi
+: >"done.${name}"
+mkdir -p /data/pgedge/control-plane/plan-recovery
+echo "${name}" >>/data/pgedge/control-plane/plan-recovery/log
+STUB
+  for script in "${GENERATED}/$1"/{,if-needed/}[0-9]*.sh; do ln "${WORLD}/tmp/stub" "${copy}/${script#"${GENERATED}/$1/"}"; done
 }
 
-# be_at ADDRESS...: the addresses of this machine.
-be_at() {
-  { echo '#!/bin/sh' && printf 'echo "2: eth0    inet %s/24 scope global eth0"\n' "$@"; } >"${BATS_TEST_TMPDIR}/bin/ip"
-  chmod +x "${BATS_TEST_TMPDIR}/bin/ip"
+# run_recover HOST [OPTION...]
+run_recover() {
+  run on_machine "$1" "${copy}/recover.sh" "${@:2}"
 }
 
-ran() { cat -- "${room}/ran" 2>/dev/null || true; }
-
-@test "three servers: four log-ins, and then nothing is left" {
-  run bash "${room}/recover.sh" --yes --fenced host-2 --fenced host-3
-  assert_success
-  assert_line 'If host-2 never returns: run if-needed/01-remove-host-2-on-host-1.sh on host-1'
-  assert_line 'Next: 05-reattach-on-host-2.sh. Log in to host-2 (192.168.104.2) and run: bash recover.sh'
-  assert_equal "$(ran | head -n 3)" '01-prepare-on-host-1.sh --fenced host-2 --fenced host-3
-01-prepare-on-host-1.sh --apply --fenced host-2 --fenced host-3
-02-restore-on-host-1.sh '
-  be_at 192.168.104.2
-  run bash "${room}/recover.sh" --yes
-  assert_line 'Next: 06-reattach-on-host-3.sh. Log in to host-3 (192.168.104.3) and run: bash recover.sh'
-  be_at 192.168.104.3
-  run bash "${room}/recover.sh" --yes
-  assert_line 'Next: 07-verify-on-host-1.sh. Log in to host-1 (192.168.104.1) and run: bash recover.sh'
-  be_at 10.0.0.1 192.168.104.1
-  run bash "${room}/recover.sh" --yes
-  assert_success
-  assert_line 'The recovery is finished: every script has done its work.'
+# type_in_terminal LINE... runs recover.sh on host-1.
+type_in_terminal() {
+  mkdir -p "${WORLD_MEMORY}"
+  WORLD_HOST=host-1 run script --quiet --return --command "'${WORLD_HOME}/enter' bash '${copy}/recover.sh'" /dev/null \
+    < <(printf '%s\n' "$@")
 }
 
-@test "a host comes back without waiting for one that never returns; what is too early says so" {
-  be_at 192.168.104.3
-  run bash "${room}/recover.sh" --yes
-  assert_success
+@test "recover.sh passes each option only to the scripts that take it" {
+  run_recover host-1 --yes --fenced host-2 --fenced host-3 --from 'root/a backup' --verbose
+  assert_ended 0
+  assert_line --partial 'Only if the disk of host-2 is lost for good, run on host-1: bash recover.sh --gone host-2'
+  run_recover host-1 --yes --gone host-2,host-3 --release app --connect-as admin
+  run cat "${copy}/calls"
+  assert_line --regexp '^01-prepare-on-host-1.sh --apply --verbose --fenced host-2,host-3 --from /+root/a backup$'
+  assert_line '02-restore-on-host-1.sh --apply --verbose'
+  assert_line '01-remove-host-2-on-host-1.sh --apply --also host-2,host-3 --release app --connect-as admin'
+}
+
+@test "recover.sh does not wait for an earlier host, and stops when a script refuses" {
+  run_recover host-3 --yes
+  assert_ended 0
   refute_line --partial 'host-2'
   assert_line --partial 'Next: 07-verify-on-host-1.sh.'
-  touch "${room}/early.05-reattach-on-host-2.sh"
-  be_at 192.168.104.2
-  run bash "${room}/recover.sh" --yes
-  assert_failure 78
-  assert_line 'STOP: run another one first'
-  assert_line '05-reattach-on-host-2.sh stopped. Do what it says, then run recover.sh again.'
+  touch "${copy}/refuse.05-reattach-on-host-2.sh"
+  run_recover host-2 --yes
+  assert_refuses 78 'ERROR: run another script first'
+  assert_line --partial '05-reattach-on-host-2.sh stopped.'
 }
 
-@test "--status and --json only look" {
-  run bash "${room}/recover.sh" --status --incident 2
-  assert_failure 3
-  assert_line 'Next: 01-prepare-on-host-1.sh, here on host-1'
-  assert_equal "$(ran)" '01-prepare-on-host-1.sh --incident 2'
-  touch "${room}/done.01-prepare-on-host-1.sh"
-  bash "${room}/recover.sh" --json >"${BATS_TEST_TMPDIR}/json" 2>/dev/null || true
-  run jq -r '[.format, .plan, .host, .state, .next.script, .next.host, .next.address, .done[]] | join(" ")' \
-    "${BATS_TEST_TMPDIR}/json"
+@test "recover.sh --status and --json only dry-run, even with --yes" {
+  run_recover host-1 --status --yes --incident 2
+  assert_refuses 3 'Next: 01-prepare-on-host-1.sh, here on host-1'
+  assert_equal "$(<"${copy}/calls")" '01-prepare-on-host-1.sh --incident 2'
+  touch "${copy}/done.01-prepare-on-host-1.sh"
+  run --separate-stderr on_machine host-1 "${copy}/recover.sh" --json
+  run jq -r '[.format, .plan, .host, .state, .next.script, .next.host, .next.address, .done[]] | join(" ")' <<<"${output}"
   assert_output 'recover/1 acme-host-1 host-1 here 02-restore-on-host-1.sh host-1 192.168.104.1 01-prepare-on-host-1.sh'
 }
 
-@test "in a terminal it asks before each script, and the script can ask, too" {
-  touch "${room}/asks.01-prepare-on-host-1.sh"
-  run script --quiet --return --command "bash '${room}/recover.sh'" /dev/null < <(printf 'yes\nhost-2\nno\n')
-  assert_failure 3
-  assert_output --partial 'Apply 01-prepare-on-host-1.sh on host-1 now? Type yes:'
+@test "recover.sh asks once for phases 1 to 4, and a script can ask too" {
+  run_recover host-1
+  assert_refuses 64 'cannot ask whether to apply 01-prepare-on-host-1.sh'
+  type_in_terminal no
+  assert_refuses 3 '01-prepare-on-host-1.sh was not applied'
+  refute grep -q -e --apply "${copy}/calls"
+  touch "${copy}/ask.01-prepare-on-host-1.sh"
+  type_in_terminal yes host-2
+  assert_ended 0
+  assert_output --partial 'Apply 01-prepare-on-host-1.sh and phases 2 to 4 on host-1 now? Type yes:'
   assert_output --partial 'typed host-2'
-  assert_output --partial '02-restore-on-host-1.sh was not applied. To continue, run recover.sh again.'
-  run bash "${room}/recover.sh" </dev/null
-  assert_failure 64
-  assert_line --partial 'STOP: cannot ask: Apply 02-restore-on-host-1.sh?'
+  assert [ -e "${copy}/done.04-start-on-host-1.sh" ]
 }
 
-@test "which host this is: by machine id, IPv6, one of several addresses, a name, or --host" {
-  take five-servers-and-clients 2001:db8:104::3
-  run bash "${room}/recover.sh" --status
-  assert_line 'Next: 06-reattach-on-eu-3.sh, here on eu-3'
-  be_at 192.168.104.14
-  run bash "${room}/recover.sh" --status
-  assert_line 'Next: 09-join-on-eu-4.sh, here on eu-4'
-  # The inventory has the machine id of eu-2, so its address says nothing.
-  be_at 2001:db8:104::2
-  run bash "${room}/recover.sh" --status
-  assert_failure 78
-  assert_line 'STOP: this machine is no host of this plan'
-  sed -i "s/^  'eu-2 .*/  'eu-2 $(cat /etc/machine-id)'/; s/^  'eu-3 .*/  'eu-3 no-such-name.invalid localhost'/" "${room}/recover.sh"
-  run bash "${room}/recover.sh" --status
-  assert_line 'Next: 05-reattach-on-eu-2.sh, here on eu-2'
-  be_at 127.0.0.1
-  run bash "${room}/recover.sh" --status
-  assert_failure 64
-  assert_line '  do: add --host: eu-2 eu-3'
-  run bash "${room}/recover.sh" --status --host eu-3
-  assert_line 'Next: 06-reattach-on-eu-3.sh, here on eu-3'
-  run bash "${room}/recover.sh" --status --host eu-1
-  assert_failure 78
-  assert_line 'STOP: this machine is not eu-1'
+@test "recover.sh finds its host by machine ID, by any address, or by --host" {
+  stub_bundle "${five}"
+  set_state host/eu-2/addresses 192.168.104.13
+  run_recover eu-2 --status
+  assert_line --partial 'here on eu-2'
+  set_state host/eu-3/addresses 2001:db8:104::3
+  run_recover eu-3 --status
+  assert_line --partial 'here on eu-3'
+  set_state host/eu-3/addresses $'192.168.104.13\n192.168.104.14'
+  run_recover eu-3 --status
+  assert_refuses 64 'several hosts run on this machine: eu-3 eu-4'
+  run_recover eu-3 --status --host eu-4
+  assert_line --partial 'Next: 09-join-on-eu-4.sh, here on eu-4'
+  run_recover eu-3 --status --host eu-1
+  assert_refuses 78 'this machine is eu-3 eu-4, not eu-1'
+  set_state host/eu-3/addresses 192.168.104.130
+  run_recover eu-3 --status
+  assert_refuses 78 'no host in this bundle'
 }
 
-@test "wrong options, help, sh, Windows line ends, a changed or missing file" {
-  run bash "${room}/recover.sh" --force
-  assert_failure 64
-  assert_line 'STOP: unknown argument --force'
-  run bash "${room}/recover.sh" --fenced
-  assert_failure 64
-  run sh "${room}/recover.sh" --help
-  assert_success
-  assert_line --partial 'bash recover.sh --yes'
-  sed 's/$/\r/' "${room}/recover.sh" >"${room}/copy"
-  run bash "${room}/copy" --yes
-  assert_failure 64
-  rm -- "${room}/copy"
-  (cd "${room}" && sha256sum -- *.sh >SHA256SUMS)
-  rm -- "${room}/06-reattach-on-host-3.sh" # of another host
-  run bash "${room}/recover.sh" --status
-  assert_failure 3
-  echo >>"${room}/04-start-on-host-1.sh"
-  run bash "${room}/recover.sh" --status
-  assert_failure 78
-  assert_line '04-start-on-host-1.sh: FAILED'
-  rm -- "${room}"/SHA256SUMS "${room}/01-prepare-on-host-1.sh"
-  run bash "${room}/recover.sh" --status
-  assert_failure 78
-  assert_line 'STOP: there is no 01-prepare-on-host-1.sh here'
+@test "recover.sh rejects invalid options before it runs anything" {
+  run_recover host-1 --force
+  assert_refuses 64 'unknown option --force'
+  run_recover host-1 --fenced
+  assert_refuses 64 '--fenced needs a value'
+  run_recover host-1 --gone host-1
+  assert_refuses 64 'host-1 is not one of the other hosts'
+  run_recover host-1 --gone host-2,host
+  assert_refuses 64 'host is not one of the other hosts'
+  run_recover host-2 --gone host-3
+  assert_refuses 64 'only on the recovery host'
+  run_recover host-1 --recovery-host host-2
+  assert_refuses 64 'this bundle recovers on host-1'
+  assert [ ! -e "${copy}/calls" ]
+  run sh "${copy}/recover.sh" --help
+  assert_ended 0
+  assert_line --partial 'apply without asking'
+}
+
+@test "recover.sh refuses a damaged bundle, a missing script and a missing tool" {
+  sed 's/$/\r/' "${copy}/recover.sh" >"${WORLD}/tmp/crlf"
+  run on_machine host-1 "${WORLD}/tmp/crlf" --yes
+  assert_ended 64
+  (cd "${copy}" && sha256sum -- *.sh >SHA256SUMS)
+  rm -- "${copy}/06-reattach-on-host-3.sh" # another host's
+  run_recover host-1 --status
+  assert_ended 3
+  sed -i 1G "${copy}/04-start-on-host-1.sh"
+  run_recover host-1 --status
+  assert_refuses 78 '04-start-on-host-1.sh: FAILED'
+  rm -- "${copy}"/{SHA256SUMS,01-prepare-on-host-1.sh}
+  run_recover host-1 --status
+  assert_refuses 78 '01-prepare-on-host-1.sh is missing'
+  uninstall jq
+  run_recover host-1 --status
+  assert_refuses 69 'jq is not installed'
 }

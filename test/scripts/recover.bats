@@ -1,54 +1,101 @@
 #!/usr/bin/env bats
-# recover.sh with the real scripts: one command for each log-in. test/scripts/recover-prompts.bats has what it asks and says.
+# recover.sh with the real scripts. recover-prompts.bats covers its questions and options.
 load case
 
-# recover HOST [OPTION...]: the operator logs in there and runs it.
-recover() {
-  switch_on "$1"
-  run on_machine "$1" "${GENERATED}/${three}/recover.sh" "${@:2}"
-  settle
-}
-
-@test "three servers, two back: four log-ins, four commands, and a fifth finds nothing to do" {
+@test "recover.sh recovers three servers with four commands, and a fifth changes nothing" {
   build_world "${three}"
-  recover host-1 --yes --fenced host-2,host-3
-  assert_ended 0
-  assert_line --partial 'Next: 05-reattach-on-host-2.sh. Log in to host-2 (192.168.104.2) and run: bash recover.sh'
-  recover host-2 --yes
-  assert_ended 0
-  assert_line --partial 'Log in to host-3 (192.168.104.3)'
-  recover host-3 --yes
-  assert_ended 0
-  assert_line --partial 'Next: 07-verify-on-host-1.sh. Log in to host-1'
-  recover host-1 --yes
-  assert_ended 0
-  assert_line --partial 'The recovery is finished'
-  assert_sound
-  assert_equal "$(members_now | wc -l)" 3
-  : >"${WORLD}/journal"
-  recover host-1 --yes
-  assert_ended 0
+  recovered host-1 'Next: 05-reattach-on-host-2.sh. Log in to host-2 (192.168.104.2) and run: bash recover.sh' "${fenced[@]}"
+  assert [ "$(grep -vc 'Waiting for' <<<"${output}")" -le 35 ]
+  recovered host-2 'Log in to host-3 (192.168.104.3)'
+  recovered host-3 'Next: 07-verify-on-host-1.sh. Log in to host-1'
+  recovered host-1 'The recovery is finished'
+  assert_voters host-1 host-2 host-3
+  clear_journal
+  recovered host-1 'The recovery is finished'
   assert_equal "$(changes)" ''
 }
 
-@test "killed in the middle, it goes on where it was" {
-  build_world "${three}"
-  printf 'mv -T -- etcd *\n' >"${WORLD}/die"
-  recover host-1 --yes --fenced host-2,host-3
-  assert_ended 137
-  rm -- "${WORLD}/die"
-  end_world # a power cut takes what is in memory
-  recover host-1 --yes --fenced host-2,host-3
-  assert_ended 0
-  assert_line --partial 'Next: 05-reattach-on-host-2.sh'
-  assert_sound
+@test "recover.sh continues after it was killed" {
+  world_before "${restore}"
+  killed_at 'mv -T -- etcd *' "${restore}"
+  recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
 }
 
-@test "the status is one JSON object, says what is next, and changes nothing" {
+@test "recover.sh --json names the next script, and changes nothing" {
   build_world "${three}"
   fingerprint >"${WORLD}/tmp/before"
-  recover host-1 --json --fenced host-2,host-3
+  recover host-1 --json "${fenced[@]}"
   assert_ended 3
   assert_output --partial '"script": "01-prepare-on-host-1.sh"'
   assert_unchanged "${WORLD}/tmp/before"
+}
+
+@test "recover.sh --gone removes the hosts that never return, and finishes the recovery" {
+  world_after "${start}"
+  recover host-1 --status --gone host-2,host-3
+  assert_ended 3
+  assert_output --partial 'Cannot be undone: '
+  recovered host-1 'The recovery is finished' --gone host-2,host-3
+  assert_output --partial '1 of 3 servers are voting members; the cluster tolerates the loss of 0'
+  assert_equal "$(ls "${WORLD}/state/record")" host-1
+  recovered host-1 'The recovery is finished'
+}
+
+@test "recover.sh leads a new server machine through remove and join" {
+  world_after "${reattach}"
+  replace_machine host-3
+  rmdir -- "$(data_path host-3)"
+  recovered host-3 'run: bash recover.sh --gone host-3'
+  assert_output --partial 'If its disk is only unmounted'
+  recover host-1 --yes --gone host-3
+  assert_ended 0
+  recovered host-3 'Log in to host-1' --swarm-token-file /root/manager-token
+  recovered host-1 'The recovery is finished'
+  assert_voters host-1 host-2 host-3
+  assert_output --partial "pin service host-3 to node.id==$(get_state host/host-3/node)"
+  refute grep -rq plan-recovery "${WORLD}/state/service"
+}
+
+@test "recover.sh leads a new client machine through remove, clear and join" {
+  world_after guide-rejoin/08-join-on-host-3.sh
+  replace_machine host-4
+  recovered host-4 'run: bash recover.sh --gone host-4'
+  recover host-1 --yes --gone host-4
+  assert_ended 0
+  recovered host-4 'run: bash recover.sh --join host-4' --swarm-token-file /root/worker-token
+  recovered host-1 'The recovery is finished' --join host-4
+  assert_equal "$(get_state host/host-4/cp)" serving
+}
+
+@test "the top-level recover.sh starts on the survivor, and follows that recovery on the other hosts" {
+  build_world before-the-incident/host-2
+  bundle='before-the-incident'
+  recovered host-2 'Log in to host-1' --fenced host-1,host-3
+  recovered host-1 'Log in to host-3'
+  assert_output --partial 'Using the scripts in host-2/'
+  recovered host-3 'Log in to host-2'
+  recovered host-2 'The recovery is finished'
+  assert_voters host-1 host-2 host-3
+  already_done before-the-incident/host-2/01-prepare-on-host-2.sh
+}
+
+@test "the top-level recover.sh refuses a healthy cluster, an unknown host and a missing directory" {
+  WORLD_INTACT=yes build_world before-the-incident/host-2
+  bundle='before-the-incident'
+  recover host-2 --yes
+  assert_refuses 78 'quorum is not lost'
+  recover host-2 --yes --recovery-host host-9
+  assert_refuses 64 'host-9 is not a server'
+  cp -- "${GENERATED}/${bundle}/recover.sh" "${WORLD}/tmp/"
+  run on_machine host-2 "${WORLD}/tmp/recover.sh" --yes
+  assert_refuses 78 'host-2/recover.sh is missing'
+  assert_equal "$(changes)" ''
+}
+
+@test "the top-level recover.sh sends a client host to a server first" {
+  compile_variant undecided guide-rejoin 'del(.recovery, .hosts[].state)'
+  build_world undecided/host-1
+  bundle='undecided'
+  recover host-4 --yes
+  assert_refuses 75 'host-4 is a client host'
 }

@@ -1,28 +1,53 @@
 #!/usr/bin/env bats
-# Phase 4: the recovery host serves the cluster, alone.
+# Phase 4: the recovery host serves the cluster on its own.
 load case
 
-@test "one service starts, and the cluster has one voter and the name of this recovery" {
-  proved "${start}"
-  assert_equal "$(members_now | cut -d '|' -f 1,2,5)" 'started|host-1|false'
+@test "phase 4 starts one service, and publishes the recovery ID only after the others are held" {
+  world_after "${start}"
+  assert_voters host-1
   assert_equal "$(in_world scale_of host-1)" 1
-  assert_equal "$(<"${WORLD}/state/host/host-2/cp")" off
+  assert_equal "$(get_state host/host-2/cp)" off
+  assert_equal "$(get_state "recovered/$(get_state current)")" "$(<"$(run_dir host-1)/id")"
+  assert_order 'endpoint health' 'mount-add .*control-plane_host-3' 'put plan-recovery '
 }
 
-@test "the restored data are not in use, and the API says so: 75, and no host is called recovered" {
-  world_for "${three}" 04-start-on-host-1.sh
+# start_fails STATUS MESSAGE: no other host is told that the cluster has been restored.
+start_fails() {
+  fails "$1" "$2" "${start}"
+  assert_not_ran 'put plan-recovery '
+  clear_faults
+}
+
+@test "phase 4 fails on an uninitialized API, an unhealthy etcd or a second voter" {
+  world_before "${start}"
   fault 'curl *192.168.104.1:3000/v1/hosts' answer 409
-  run_script "${start}" --apply
-  assert_refuses 75 'the API of host-1: 409, not 200'
-  assert_not_ran 'put plan-recovery'
+  start_fails 78 'started without the restored data'
+  fault 'etcdctl *endpoint health*' fail '1 Error: unhealthy cluster'
+  start_fails 75 'etcd on host-1 is not healthy'
+  add_member "$(get_state current)" 2
+  start_fails 78 'the voting members are host-1 host-2'
 }
 
-@test "clients that kept running are restarted once, because they get no work otherwise" {
-  local script=five-servers-and-clients/04-start-on-eu-1.sh
-  world_for five-servers-and-clients 04-start-on-eu-1.sh
-  applied "${script}"
-  assert_ran 'docker service update --force --detach pgedge_eu-worker-1'
-  : >"${WORLD}/journal"
-  applied "${script}"
-  assert_not_ran 'docker service update --force'
+@test "a client host that kept running is restarted once, because it would get no work otherwise" {
+  world_after "${five}/04-start-on-eu-1.sh"
+  assert_ran 'docker service update .*--force .*pgedge_eu-worker-1'
+  already_done "${five}/04-start-on-eu-1.sh"
+}
+
+@test "phase 4 continues after a reboot and an expired checkpoint" {
+  world_before "${start}"
+  killed_at 'etcdctl *put plan-recovery *' "${start}"
+  reboot_host host-1
+  pass_time 4000
+  recovered host-1 'Next: 05-reattach-on-host-2.sh'
+  act_on 05-reattach-on-host-2.sh
+  assert_voters host-1 host-2
+}
+
+@test "phase 4 continues after a reboot just before the service was started" {
+  world_before "${start}"
+  killed_at 'docker service *control-plane_host-1*' "${start}"
+  reboot_host host-1
+  recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
+  assert_voters host-1
 }

@@ -1,72 +1,138 @@
 #!/usr/bin/env bats
-# A way back: the data of before are in their place again, and what was made since is kept.
+# Rollback: the original data is back in place, and what it replaces is kept. hazards/power-cut.bats interrupts it.
 load case
 
-undo="${three}/undo/undo-on-host-1.sh"
+undo_host_2="${three}/undo/undo-on-host-2.sh"
 
-# undone_before SCRIPT [OPTION...]: phases up to there have run; the undo gives the data back to the byte.
-undone_before() {
-  world_for "${three}" 02-restore-on-host-1.sh
-  data_tree host-1 >"${BATS_TEST_TMPDIR}/tree"
-  world_for "${three}" "$1"
-  applied "${undo}" "${@:2}"
-  data_tree host-1 | diff "${BATS_TEST_TMPDIR}/tree" -
-  assert_equal "$(in_world scale_of host-1)" 0
-  applied "${undo}"
-  assert_output --partial 'Done already'
-  # The plan can start over.
-  applied "${prepare}" --fenced host-2,host-3
-  applied "${restore}"
-  applied "${rewrite}"
-  applied "${start}"
-}
-
-@test "after phase 2" { undone_before 03-rewrite-on-host-1.sh; }
-@test "after phase 3" { undone_before 04-start-on-host-1.sh; }
-@test "after phase 4, whose writes are given up" { undone_before 05-reattach-on-host-2.sh --drop-writes-since-restore; }
-
-@test "after phase 4 it is refused unless a person gives up the writes: 78" {
-  world_for "${three}" 05-reattach-on-host-2.sh
-  refused 78 'the restored cluster has accepted writes' "${undo}"
-}
-
-@test "with nothing set aside there is nothing to do" {
+# roll_back_after SCRIPT [OPTION...]: data and services are as they were, and the plan can start over.
+roll_back_after() {
+  local settings
   build_world "${three}"
-  applied "${undo}"
-  assert_output --partial 'Done already'
-  assert_equal "$(changes)" ''
+  save_data_tree host-1
+  settings=$(get_swarm_settings)
+  world_after "$1"
+  applied "${undo}" "${@:2}"
+  assert_same_data_tree host-1
+  assert_equal "$(get_swarm_settings)" "${settings}"
+  assert_equal "$(sort -u "${WORLD}"/state/service/*/scale)" 0
+  already_done "${undo}"
+  refused 78 'was rolled back' "${restore}"
+  recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
 }
 
-@test "another host votes with this one in the restored cluster: 78" {
-  world_for "${three}" 07-verify-on-host-1.sh
-  refused_with 78 'vote in the restored cluster' "${undo}" --drop-writes-since-restore
+@test "rollback after phase 1" { roll_back_after "${prepare}"; }
+@test "rollback after phase 2" { roll_back_after "${restore}"; }
+@test "rollback after phase 3" { roll_back_after "${rewrite}"; }
+@test "rollback after phase 4" { roll_back_after "${start}" --drop-writes-since-restore; }
+
+@test "after a rollback, the old cluster can start again" {
+  local host
+  world_before "${reattach}"
+  applied "${undo}" --drop-writes-since-restore
+  already_done "${undo_host_2}"
+  for host in host-1 host-2; do in_world scale_service "control-plane_${host}" 1; done
+  in_world schedule_tasks
+  settle
+  assert_equal "$(get_state host/host-1/cp) $(get_state host/host-2/cp)" 'intact intact'
 }
 
-@test "another host votes with this one, and is too busy to answer: 78" {
-  world_for "${three}" 07-verify-on-host-1.sh
+@test "after phase 4, a rollback needs consent to lose writes" {
+  world_after "${start}"
+  refused 78 'the restored cluster may have accepted writes' "${undo}"
+}
+
+@test "without a recovery, there is nothing to roll back" {
+  build_world "${three}"
+  already_done "${undo}"
+}
+
+@test "a rollback is refused for another incident, changed original data or a superseded recovery" {
+  world_after "${restore}"
+  refused_with 78 'the latest recovery is number 1, not 7' "${undo}" --incident 7
+  rm -- "$(run_dir host-1)/before/etcd/member/wal"/*
+  refused 78 'has changed since it was set aside' "${undo}"
+  touch "$(run_dir host-1)/superseded"
+  refused 78 'a later recovery has superseded' "${undo}"
+}
+
+@test "a rollback does not begin while the Swarm has no leader" {
+  world_after "${restore}"
+  set_state host/host-1/swarm leaderless
+  refused 75 'leader' "${undo}"
+  assert_fix 'docker swarm init --force-new-cluster'
+}
+
+@test "a rollback is refused once another server votes, however busy the members are" {
+  world_after "${reattach}"
   fault 'etcdctl *' hang
   fault 'curl *:2379/*' hang
-  refused_with 78 'host-2 and host-1 vote in the restored cluster' "${undo}" --drop-writes-since-restore
-}
-
-@test "the etcd of this host is too busy to name its voters: 75" {
-  world_for "${three}" 07-verify-on-host-1.sh
+  refused_with 78 'several voting members: host-1,host-2' "${undo}" --drop-writes-since-restore
+  refused_with 78 'host-2 is a voting member' "${undo_host_2}" --drop-writes-since-restore
   fault 'curl */members' hang
-  refused_with 75 'does not name its voters' "${undo}" --drop-writes-since-restore
+  refused_with 75 'does not list its members' "${undo}" --drop-writes-since-restore
+  refused_with 75 'does not list its members' "${undo_host_2}" --drop-writes-since-restore
 }
 
-@test "another host runs with its old data, and has no leader: it does not vote with this one" {
-  world_for "${three}" 05-reattach-on-host-2.sh
-  set_state host/host-2/power on
-  set_state host/host-2/cp stuck
+@test "a leaderless member of the old cluster does not prevent a rollback" {
+  world_after "${start}"
+  set_control_plane host-2 stuck
   applied "${undo}" --drop-writes-since-restore
 }
 
-@test "a host that was cleared and did not come back gets its data back, and stays stopped" {
-  host_2_returns
-  data_tree host-2 >"${BATS_TEST_TMPDIR}/tree"
-  killed_at 'mkdir -p -- */cleared' "${reattach}"
-  applied "${three}/undo/undo-on-host-2.sh"
-  data_tree host-2 | diff "${BATS_TEST_TMPDIR}/tree" -
+@test "long after a recovery, a rollback does not replace the last survivor's data unasked" {
+  world_after "${verify}"
+  lose_hosts host-1 host-3
+  refused 78 'host-2 is a voting member' "${undo_host_2}"
+  reboot_host host-2
+  refused 78 'the restored cluster may have accepted writes' "${undo_host_2}"
+}
+
+@test "a voter that joined without an old etcd/ is not rolled back" {
+  world_before "${join}"
+  rm -r -- "$(data_path host-2 etcd)"
+  applied "${join}"
+  refused 78 'host-2 is a voting member' "${undo_host_2}"
+}
+
+@test "a client host's new credentials are replaced only with consent, and only once it is stopped" {
+  local script='guide-rejoin/undo/undo-on-host-4.sh'
+  build_world guide-rejoin
+  save_data_tree host-4
+  world_after guide-rejoin/if-needed/03-join-client-host-4-on-host-1.sh
+  refused 78 'may have accepted writes' "${script}"
+  refused_with 78 'this machine cannot scale it down' "${script}" --drop-writes-since-restore
+  in_world scale_service control-plane_host-4 0
+  stop_container host-4
+  applied "${script}" --drop-writes-since-restore
+  assert_same_data_tree host-4
+}
+
+@test "a host that was cleared but never rejoined gets its data back, and can be reattached later" {
+  world_before "${reattach}"
+  save_data_tree host-2
+  killed_at 'mkdir -p -- */joined/*' "${reattach}"
+  killed_at 'mv -T -- */before/generated.config.json *' "${undo_host_2}"
+  refused 78 'a rollback was interrupted' "${reattach}"
+  refused 78 'a rollback was interrupted' "${join}"
+  applied "${undo_host_2}"
+  assert_same_data_tree host-2
   assert_equal "$(in_world scale_of host-2)" 0
+  applied "${reattach}"
+  assert_voters host-1 host-2
+}
+
+@test "after a rollback on a Swarm worker, its old data does not start" {
+  world_before "${reattach}"
+  set_state host/host-2/join-fails 1
+  fails 75 'host-2 did not join' "${reattach}"
+  set_state host/host-2/swarm worker
+  applied "${undo_host_2}"
+  assert_equal "$(get_revision "$(data_path host-2 etcd/member/snap/db)")" 4321
+  assert_equal "$(get_state host/host-2/cp)" off
+}
+
+@test "phase 1 does not start on top of an interrupted rollback" {
+  world_after "${restore}"
+  killed_at 'mv -T -- */before/certificates *' "${undo}"
+  refused 78 'a rollback was interrupted' "${prepare}"
 }

@@ -1,63 +1,125 @@
 #!/usr/bin/env bats
-# Phase 8: every host restarts and serves, and the recovery is closed.
+# Phase 8: restarts the servers, verifies the cluster, and closes the recovery.
 load case
 
-@test "every host was restarted, what the recovery has added to the services is gone, and its mark too" {
-  proved "${verify}"
-  assert_file_contains "${WORLD}/said/applied" '3 of 3 server hosts vote, and the loss of 1 is tolerated'
-  refute grep -rq -e PGEDGE_ETCD_MODE "${WORLD}"/state/service/control-plane_host-{1,2,3}/env
-  assert_equal "$(cat "${WORLD}"/state/service/control-plane_host-{1,2,3}/mounts)" ''
-  assert_equal "$(cat "${WORLD}"/state/service/control-plane_host-{2,3}/delay)" $'5s\n5s'
-  refute compgen -G "${WORLD}/state/node/*/mark"
+@test "phase 8 restarts every server, and leaves services and nodes as they were before the recovery" {
+  local settings
+  build_world "${three}"
+  settings=$(get_swarm_settings)
+  world_after "${verify}"
+  assert_equal "$(get_swarm_settings)" "${settings}"
+  assert_order '--force .*_host-2' '--force .*_host-3' '--force .*_host-1'
+  assert_file_contains "$(here plan-recovery/log)" '3 of 3 servers are voting members; the cluster tolerates the loss of 1'
 }
 
-@test "a service that had a restart delay of its own has it again, also if phase 4 ran twice" {
-  local before label='' said=''
-  # shellcheck disable=SC1090  # the functions of the scripts
-  source <(sed -n '/^hold_service() {/,/^}/p' "${GENERATED}/${start}"
-    sed -n '/^free_service() {/,/^}/p' "${GENERATED}/${verify}")
-  before='7s'
-  docker() {
-    case "$*" in
-      *'{{else}}'*) echo "${label:-${before}}" ;;
-      *inspect*) echo "${label}" ;;
-      *) if [[ "$*" =~ plan.recovery.env=([^ ]*) ]]; then label="${BASH_REMATCH[1]}"; else said="$*"; fi ;;
-    esac
-  }
-  hold_service app /cleared
-  before='1s'
-  hold_service app /cleared
-  free_service app --force
-  assert_regex "${said}" '--force --restart-delay 7s'
+@test "a service gets its own restart delay and etcd mode back, even if it was held twice" {
+  local settings
+  world_before "${start}"
+  set_state service/control-plane_host-2/delay 7s
+  echo PGEDGE_ETCD_MODE=server >>"${WORLD}/state/service/control-plane_host-2/env"
+  settings=$(get_swarm_settings | grep ^service)
+  killed_at 'docker service update *control-plane_host-3' "${start}"
+  applied "${start}"
+  applied "${undo}" --drop-writes-since-restore
+  assert_equal "$(get_swarm_settings)" "${settings}"
 }
 
-@test "the Docker of a host has given up after its return: 75 with the remedy, and its container is left alone" {
-  world_for "${three}" 07-verify-on-host-1.sh
-  set_state "node/$(in_world eval 'take n host/host-2/node; echo "${n}"')/status" down
-  run_script "${verify}" --apply
-  assert_refuses 75 'waiting for the Docker of host-2; if it does not come back, there: systemctl restart docker'
-  assert_not_ran 'docker service update --force'
+@test "a server whose Docker has given up on the Swarm is not restarted" {
+  world_before "${verify}"
+  set_state node/nd1xhost2/status down
+  fails 75 'the Swarm node of host-2 is down' "${verify}"
+  assert_fix 'on host-2: systemctl restart docker'
+  assert_not_ran 'docker service update'
 }
 
-@test "two voters: neither is restarted, because the other one would stop" {
-  one_removed
+@test "with two voters, neither is restarted, and both survive the deletion of the old data" {
+  world_with_two_voters
   applied "${verify}"
-  assert_output --partial 'Only two vote'
-  assert_not_ran 'docker service update --force'
+  assert_output --partial 'No server is restarted'
+  assert_not_ran 'docker service update .*--force'
+  rm -r -- "$(run_dir host-1)" "$(run_dir host-2)"
+  reboot_host host-2
+  assert_equal "$(get_state host/host-2/cp)" serving
 }
 
-@test "a database that is not available: 75, and the recovery is not closed" {
-  world_for "${three}" 07-verify-on-host-1.sh
-  jq -c '.state = "failed"' "${WORLD}/state/database/app.json" >"${WORLD}/tmp/app"
-  cp -- "${WORLD}/tmp/app" "${WORLD}/state/database/app.json"
-  run_script "${verify}" --apply
-  assert_refuses 75 'app failed'
-  assert_not_ran 'label-rm plan.recovery '
+@test "no server is restarted while another voter is down" {
+  world_before "${verify}"
+  switch_off host-3
+  refused 75 'etcd on host-3 is not healthy' "${verify}"
 }
 
-@test "all at once, as an inventory can ask: killed between two restarts, all services are at 1, and it runs again" {
-  world_for guide-rejoin 10-verify-on-host-1.sh
-  killed_at 'docker service update --force *host-4*' guide-rejoin/10-verify-on-host-1.sh
-  assert_equal "$(in_world scale_of host-1) $(in_world scale_of host-4)" '1 1'
+@test "a voter that fails between two restarts stops the next one" {
+  world_before "${verify}"
+  fault 'mv *restarted.host-2' run 'switched_off host-2' 1
+  fails 75 'etcd on host-2 is not healthy' "${verify}"
+  assert_not_ran 'docker service update .*_host-[13]'
+}
+
+@test "a voter that fails after the last restart fails the verification" {
+  world_before "${verify}"
+  fault 'mv *restarted.host-1' run 'switched_off host-2' 1
+  fails 75 'etcd on host-2 is not healthy' "${verify}"
+}
+
+@test "running phase 8 again verifies the servers again" {
+  world_after "${verify}"
+  already_done "${verify}"
+  switch_off host-3
+  refused 75 'etcd on host-3 is not healthy' "${verify}"
+}
+
+@test "running phase 8 again verifies the client hosts again" {
+  world_after guide-rejoin/10-verify-on-host-1.sh
+  switch_off host-4
+  refused 75 'host-4 is unreachable' guide-rejoin/10-verify-on-host-1.sh
+}
+
+@test "an API error never passes the verification" {
+  local error='{"name":"server_error","message":"context deadline exceeded"}'
+  world_after "${verify}"
+  fault 'curl */v1/databases' answer "${error}"
+  refused 75 'the databases' "${verify}"
+  clear_faults
+  fault 'curl */v1/hosts' answer "${error}"
+  refused 75 'does not list the hosts' "${verify}"
+}
+
+@test "a failed database fails the verification, even if one with a similar name had failed before" {
+  world_before "${verify}"
+  echo app-old >"$(run_dir host-1)/failed-before"
+  in_world edit_database app '.state = "failed"'
+  fails 75 'these databases are not healthy: app' "${verify}"
+  assert [ ! -e "$(run_dir host-1)/${verify##*/}.done" ]
+}
+
+@test "phase 8 refuses while a removed host serves, or may serve, the old cluster" {
+  world_with_two_voters
+  set_control_plane host-3 intact
+  refused 78 'split brain: the old cluster is running on host-3' "${verify}"
+  set_state host/host-3/mute yes
+  refused 75 'could not tell whether the old cluster is running on host-3' "${verify}"
+}
+
+@test "a server that was added under a new name does not keep the recovery open" {
+  world_after "${verify}"
+  add_member "$(get_state current)" 4
+  fault 'etcdctl *endpoint health*' answer healthy
+  already_done "${verify}"
+}
+
+@test "restart all-at-once: an interruption leaves every service scaled to 1, and the next run finishes" {
+  local script='guide-rejoin/10-verify-on-host-1.sh'
+  world_before "${script}"
+  killed_at 'docker service update *--force *host-2*' "${script}"
+  assert_equal "$(sort -u "${WORLD}"/state/service/*/scale)" 1
+  applied "${script}"
+}
+
+@test "restart all-at-once: a removed host is neither started nor waited for" {
+  world_after guide-rejoin/07-join-on-host-2.sh
+  act_on 09-start-clients-on-host-1.sh
+  clear_journal
   applied guide-rejoin/10-verify-on-host-1.sh
+  assert_not_ran 'docker service update .*host-3'
+  already_done guide-rejoin/10-verify-on-host-1.sh
 }

@@ -1,20 +1,20 @@
 #!/usr/bin/env bats
-# Control Plane 0.6, which cannot do all of it.
+# Control Plane 0.6, which can neither reattach a host nor remove one from a database.
 load ../scripts/case
 
-@test "the older generation cannot take a host out of its databases: 78, and nothing is removed" {
+@test "0.6: a host that has databases is not removed" {
   export WORLD_GENERATION=0.6
   world_for guide-rejoin 05-remove-host-2-on-host-1.sh
-  refused 78 'before Control Plane 0.7' guide-rejoin/05-remove-host-2-on-host-1.sh
+  refused 78 'requires Control Plane 0.7' guide-rejoin/05-remove-host-2-on-host-1.sh
 }
 
-@test "the older generation has no record that a host could come back to: 78" {
+@test "0.6: a host is not reattached" {
   export WORLD_GENERATION=0.6
-  host_2_returns
+  world_before "${reattach}"
   refused 78 'older than 0.7' "${reattach}"
 }
 
-@test "the older generation, without databases: the complete plan" {
+@test "0.6: a cluster without databases is recovered completely" {
   local script
   export WORLD_GENERATION=0.6 WORLD_VARIANT='no database'
   build_world guide-rejoin
@@ -25,17 +25,16 @@ load ../scripts/case
   assert_equal "$(members_now | cut -d '|' -f 1,2,5 | sort)" $'started|host-1|false\nstarted|host-2|false\nstarted|host-3|false'
 }
 
-@test "the older generation: a survivor, whose old etcd still runs, is removed and joined" {
-  local five='five-servers-and-clients'
+@test "0.6: a survivor whose old etcd is still running is removed and joined" {
   export WORLD_GENERATION=0.6 WORLD_VARIANT='no database'
   world_for "${five}" 05-reattach-on-eu-2.sh
   refused 78 'older than 0.7' "${five}/05-reattach-on-eu-2.sh"
-  assert_output --partial 'run if-needed/01-remove-eu-2-on-eu-1.sh on eu-1, then'
-  # Its Docker has not heard yet that it is stopped.
+  assert_fix 'recover.sh --gone eu-2'
+  # Its Docker has not yet learned that the service was scaled down.
   set_state host/eu-2/cp stuck
   in_world event 20 container-gone eu-2
   applied "${five}/if-needed/01-remove-eu-2-on-eu-1.sh"
-  assert_output --partial 'Waiting for the ports of eu-2 to be closed'
+  assert_line --regexp 'Waiting for .*eu-2'
   applied "${five}/if-needed/05-join-on-eu-2.sh"
   assert_equal "$(members_now | cut -d '|' -f 1,2,5 | sort)" $'started|eu-1|false\nstarted|eu-2|false'
 }

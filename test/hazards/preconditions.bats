@@ -1,0 +1,111 @@
+#!/usr/bin/env bats
+# Checks that many scripts share. Each script must make them itself, because an operator can run any of them directly.
+load ../scripts/case
+
+# Each of these breaks one precondition on HOST, and expects the script to refuse.
+
+check_address() {
+  set_state "host/${HOST}/addresses" 192.168.104.99
+  refused 78 "does not have ${HOST}'s address" "$1"
+}
+
+check_credentials() {
+  sed -i "s/host-${HOST}/&0/" "$(data_path "${HOST}" generated.config.json)"
+  refused 78 "belongs to etcd user host-${HOST}0" "$1"
+}
+
+check_tool() {
+  uninstall "$1"
+  refused 69 "$1 is not installed" "$2"
+}
+
+check_etcd() { check_tool etcd "$1"; }
+check_etcdctl() { check_tool etcdctl "$1"; }
+check_etcdutl() { check_tool etcdutl "$1"; }
+
+check_symlink() {
+  mkdir -p "$(data_path "${HOST}" certificates)"
+  ln -s /etc/group "$(data_path "${HOST}" certificates/link)"
+  refused 78 'symlink or mount point at: certificates/link' "$1"
+}
+
+check_port() {
+  set_state "host/${HOST}/ended-container" c0ffee0
+  set_state "host/${HOST}/really-port" 3001
+  refused 78 'serves its API on port 3001' "$1"
+}
+
+check_clock() {
+  set_state clock-gap 3600
+  refused 78 'the clocks of' "$1"
+}
+
+check_api_certificate() {
+  rm -- "${WORLD}/disk/${HOST}/etc/pgedge/api/client.key"
+  refused 78 '/etc/pgedge/api/client.key' "$1"
+}
+
+check_recovery_id() {
+  set_state "recovered/$(get_state current)" other-host-1-000000000000-1.5eed
+  refused 78 'was not restored by this plan' "$1"
+}
+
+check_reboot() {
+  reboot_host "${HOST}"
+  refused 78 'has rebooted since phase 1' "$1"
+}
+
+check_other_leader() {
+  set_control_plane host-2 intact
+  refused 78 'host-2 has a leader: continuing would cause split brain' "$1"
+}
+
+check_silent_survivor() {
+  switch_off eu-2
+  refused 75 'eu-2 was running in phase 1 and is silent now' "$1"
+}
+
+check_all() {
+  local script="$1" precondition
+  for precondition in "${@:2}"; do
+    world_before "${script}"
+    find_script "${script}"
+    "check_${precondition}" "${script}"
+  done
+}
+
+while read -ra row; do
+  bats_test_function --description "${row[0]} checks: ${row[*]:1}" -- check_all "${row[@]}"
+done <<CASES
+${restore} credentials etcdutl other_leader
+${rewrite} address etcd reboot other_leader
+${start} etcdctl reboot other_leader
+${reattach} address credentials etcdctl port recovery_id
+${join} address etcdctl symlink port clock
+${verify} address
+${five}/01-prepare-on-eu-1.sh api_certificate
+${five}/02-restore-on-eu-1.sh silent_survivor
+${five}/03-rewrite-on-eu-1.sh silent_survivor
+${five}/04-start-on-eu-1.sh silent_survivor
+${five}/05-reattach-on-eu-2.sh api_certificate
+guide-rejoin/09-start-clients-on-host-1.sh address recovery_id
+guide-rejoin/if-needed/02-clear-on-host-4.sh address symlink clock
+guide-rejoin/if-needed/03-join-client-host-4-on-host-1.sh address recovery_id
+CASES
+
+@test "the scripts for new machines check for the API certificates first" {
+  local script
+  build_world "${five}"
+  for script in 09-join-on-eu-4.sh if-needed/{07-clear-on-eu-worker-1,enter-swarm-on-eu-worker-2}.sh; do
+    find_script "${five}/${script}"
+    check_api_certificate "${five}/${script}"
+  done
+  check_address "${five}/${script}"
+}
+
+@test "a rollback checks the machine and the data directory" {
+  world_after "${restore}"
+  find_script "${undo}"
+  check_symlink "${undo}"
+  check_address "${undo}"
+}

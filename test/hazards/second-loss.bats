@@ -1,0 +1,84 @@
+#!/usr/bin/env bats
+# Quorum is lost again. With the same bundle, each loss is a new recovery from the current data.
+load ../scripts/case
+
+@test "the same bundle recovers a second loss, and keeps what the first recovery set aside" {
+  local script
+  world_after "${verify}"
+  lose_hosts host-2 host-3
+  for script in "${GENERATED}/${three}"/0*.sh; do
+    act_on "${script##*/}"
+    assert_line --partial 'Done. Next: '
+  done
+  assert_voters host-1 host-2 host-3
+  assert_equal "$(get_revision "$(run_dir host-1 2)/snapshot.db")" 1000004321
+  assert [ -e "$(run_dir host-2 2)/before/etcd" ]
+  assert [ -e "$(run_dir host-2 1)/before/etcd" ]
+  assert_sound
+}
+
+@test "a second loss before phase 8 starts a new recovery" {
+  world_after "${reattach}"
+  lose_hosts host-2
+  applied "${prepare}" "${fenced[@]}"
+  assert_equal "$(get_revision "$(run_dir host-1 2)/snapshot.db")" 1000004321
+}
+
+@test "a loss after an interrupted phase 4 keeps the writes made since" {
+  world_before "${start}"
+  killed_at 'etcdctl *put plan-recovery *' "${start}"
+  in_world write_to_clusters
+  add_member "$(get_state current)" 2
+  set_control_plane host-1 noquorum
+  applied "${prepare}" "${fenced[@]}"
+  assert_equal "$(get_revision "$(run_dir host-1 2)/snapshot.db")" 1000004322
+}
+
+@test "--incident must be the number of the current recovery" {
+  world_before "${reattach}"
+  refused_with 78 'the latest recovery is number 1, not 3' "${reattach}" --incident 3
+  refused_with 78 'the latest recovery is number 1, not 3' "${start}" --incident 3
+  allowed "${reattach}" --incident 1
+}
+
+@test "a recovery number that repeats is not taken for the earlier recovery" {
+  world_after "${reattach}"
+  lose_hosts host-2
+  rm -r -- "$(here plan-recovery)"
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert [ -e "$(run_dir host-1 1)/started" ]
+  switch_on host-2
+  assert_equal "$(get_state host/host-2/cp)" off
+  applied "${reattach}"
+  assert_voters host-1 host-2
+  assert_equal "$(get_revision "$(run_dir host-2)/before/etcd/member/snap/db")" 1000004321
+  assert_equal "$(get_revision "$(run_dir host-2)".earlier.*/before/etcd/member/snap/db)" 4321
+}
+
+@test "a rollback finds the current recovery, even if an earlier one has a higher number" {
+  local earlier
+  world_before "${reattach}"
+  earlier="$(data_path host-2 plan-recovery)/$(basename "$(run_dir host-1)" -1)-2"
+  mkdir -p "${earlier}/before"
+  echo "${earlier##*/}.0123" >"${earlier}/id"
+  save_data_tree host-2
+  killed_at 'mkdir -p -- */joined/*' "${reattach}"
+  applied "${three}/undo/undo-on-host-2.sh"
+  assert_same_data_tree host-2
+}
+
+@test "a host that was reattached or joined can be the next recovery host" {
+  local script
+  for script in "${reattach}" "${join}"; do
+    world_after "${script}"
+    lose_hosts host-1 host-3
+    allowed before-the-incident/host-2/01-prepare-on-host-2.sh --fenced host-1,host-3
+  done
+}
+
+@test "a second loss uses the current data, not the inventory's snapshot again" {
+  world_after total-loss/05-reattach-on-node-2.sh
+  lose_hosts node-2
+  applied total-loss/01-prepare-on-node-1.sh --fenced node-2,node-3
+  assert_equal "$(get_revision "$(run_dir node-1 2)/snapshot.db")" 1000004000
+}

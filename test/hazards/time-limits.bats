@@ -1,0 +1,53 @@
+#!/usr/bin/env bats
+# Limits are elapsed seconds, large data gets the time that it needs, and signals stop a script.
+load ../scripts/case
+
+@test "a wait counts the time that its probes take" {
+  local before after
+  world_before "${start}"
+  fault 'curl *192.168.104.1:3000/v1/hosts' hang
+  IFS=. read -r before _ <"${WORLD}/uptime"
+  run_function "${start}" 'wait_for 20 "the API" serving probe_api "${API_URL}"'
+  assert_refuses 75 'timed out after 20 s'
+  IFS=. read -r after _ <"${WORLD}/uptime"
+  assert [ "$((after - before))" -ge 20 ]
+  assert [ "$((after - before))" -le 26 ]
+}
+
+@test "saving, verifying and restoring a snapshot may each take 25 minutes" {
+  build_world "${three}"
+  fault 'etcd?tl *snapshot *' slow 1500
+  applied "${prepare}" "${fenced[@]}"
+  applied "${restore}"
+}
+
+@test "the temporary etcd may take minutes to open a large database" {
+  world_before "${rewrite}"
+  fault 'etcdctl *get plan-recovery' hang '' 15
+  applied "${rewrite}"
+}
+
+# stops_on_signal SIGNAL STATUS PATTERN: sent to the process group during a call that blocks, as a terminal does, the
+# signal ends the script and the call.
+stops_on_signal() {
+  local signal="$1" expected="$2" pattern="$3"
+  build_world "${three}"
+  fault "${pattern}" run ': >/tmp/blocked; sleep 25; : >"${WORLD}/tmp/outlived"' 1
+  # Only the blocked call needs the real timeout(1), which has a process group of its own.
+  fault "$4" run ': >"${WORLD}/real-time"' 1
+  run on_machine host-1 -c 'set -m
+    env --default-signal bash "$0" --apply --fenced host-2,host-3 &
+    until [[ -e /tmp/blocked || ! -d "/proc/$!" ]]; do "$2" 0.1; done
+    kill "-$1" -- "-$!"
+    wait "$!"
+    status="$?"
+    flock /data/pgedge/control-plane cat /dev/null
+    exit "${status}"' "${GENERATED}/${prepare}" "${signal}" "${WORLD_SUITE}/tools/sleep"
+  assert_refuses "${expected}" 'Interrupted. To continue, run this script again'
+  assert [ ! -e "${WORLD}/tmp/outlived" ]
+  assert_not_ran 'docker service'
+  assert_sound
+}
+
+@test "Ctrl-C stops a script during a Docker command" { stops_on_signal INT 130 'docker swarm init*' 'mv *snapshot.db'; }
+@test "SIGTERM stops a script and its temporary etcd" { stops_on_signal TERM 143 'etcdctl *snapshot save*' 'etcdctl *get *'; }

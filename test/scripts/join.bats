@@ -1,0 +1,47 @@
+#!/usr/bin/env bats
+# Phases 6 and 7: a removed host or a new machine joins as a new host.
+load case
+
+@test "a host that is still registered cannot join as a new one" {
+  world_before "${reattach}"
+  refused 78 'the cluster still has a host entry for host-2' "${join}"
+  world_after guide-rejoin/04-start-on-host-1.sh
+  set_control_plane host-4 off
+  refused 78 'the cluster still has a host entry for host-4' guide-rejoin/if-needed/02-clear-on-host-4.sh
+  refused 78 'the cluster still has a host entry for host-4' guide-rejoin/if-needed/03-join-client-host-4-on-host-1.sh
+}
+
+@test "a failed join is reported, and can be repeated" {
+  world_before "${join}"
+  fault 'curl */join-token' hang '' 1
+  fails 75 'returned no join token' "${join}"
+  add_member "$(get_state current)" 3 started true
+  fails 78 'too many learner members' "${join}"
+  sed -i /host-3/d "${WORLD}/state/members/$(get_state current)"
+  applied "${join}"
+  assert_voters host-1 host-2
+  assert_equal "$(get_revision "$(run_dir host-2)/before/etcd/member/snap/db")" 4321
+}
+
+@test "a host that votes, or may vote, but has not registered yet is not stopped" {
+  world_after "${join}"
+  rm -- "$(run_dir host-2)"/*.done "${WORLD}/state/record/host-2"
+  refused 75 'host-2 is already a voting member' "${join}"
+  fault 'etcdctl *member list' hang
+  fault 'curl */members' hang
+  refused 75 'members' "${join}"
+}
+
+@test "a client host that is down is named, and is no longer waited for once it has been removed" {
+  local clients='guide-rejoin/09-start-clients-on-host-1.sh'
+  world_before "${clients}"
+  set_state users/"$(get_state current)"/host-host-4 another-password
+  set_state host/host-4/cp failing
+  set_state host/host-4/seen 0
+  fails 75 'host-4 is unreachable' "${clients}"
+  switch_off host-4
+  fails 75 'host-4 is not a ready node' "${clients}"
+  assert_fix 'Only if it is lost for good'
+  applied guide-rejoin/if-needed/01-remove-host-4-on-host-1.sh
+  already_done "${clients}"
+}

@@ -1,0 +1,44 @@
+#!/usr/bin/env bats
+# Creating a new Swarm in phase 1, and bringing the other hosts into it.
+load case
+
+create='total-loss/01-prepare-on-node-1.sh'
+enter='total-loss/05-reattach-on-node-2.sh'
+stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
+
+@test "the stack is deployed on a drained node, with Docker 20.10 and without a registry" {
+  world_after "${create}"
+  assert_order 'availability drain' 'stack deploy .*--resolve-image never' 'scale .*node-1=0' 'availability active'
+  assert_not_ran 'stack deploy .*--detach'
+  assert_equal "$(get_state service/control-plane_node-1/constraint)" "node.id==$(get_state host/node-1/node)"
+}
+
+@test "a stack file that is missing, or needs variables, is refused before a Swarm is created" {
+  build_world total-loss
+  echo '    image: control-plane:${VERSION}' >>"${stack_file}"
+  refused 78 'variables' "${create}"
+  rm -- "${stack_file}"
+  refused 78 'there is no stack file' "${create}"
+  assert_fix /root/control-plane.yaml
+  in_world create_swarm node-1
+  refused 78 'the Swarm has no complete stack' "${create}"
+}
+
+@test "a missing or invalid join token is refused before the host leaves its Swarm" {
+  world_before "${enter}"
+  refused_with 64 'join token is required' "${enter}"
+  assert_fix 'docker swarm join-token -q manager'
+  refused_with 64 '/etc/group does not contain one' "${enter}" --swarm-token-file /etc/group
+}
+
+@test "a rejected join token is reported, and the right one can be pasted" {
+  world_before "${enter}"
+  echo SWMTKN-1-wrong >"${WORLD}/disk/node-2/root/wrong-token"
+  fails 78 'could not join the Swarm' "${enter}" --swarm-token-file /root/wrong-token
+  WORLD_INPUT="${WORLD}/disk/node-2/root/manager-token" applied "${enter}" --swarm-token-file -
+}
+
+@test "a relative token file is found in the caller's directory" {
+  world_before "${enter}"
+  allowed "${enter}" --swarm-token-file root/manager-token
+}

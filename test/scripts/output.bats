@@ -1,0 +1,55 @@
+#!/usr/bin/env bats
+# What an operator reads: dry runs, progress, failures and the log.
+load case
+
+@test "a dry run lists the steps with real values, and what cannot be undone" {
+  build_world "${three}"
+  allowed "${prepare}" "${fenced[@]}"
+  assert_output --partial "snapshot of /${data}/etcd"
+  assert_output --partial 'Stop control-plane_host-1'
+  assert_line --partial 'Cannot be undone: reviving a Swarm'
+  refute_output --regexp '\$[{(]|run: '
+}
+
+@test "commands are in the log, and on the terminal only with --verbose" {
+  world_before "${restore}"
+  applied "${restore}"
+  refute_output --partial etcdutl
+  assert [ "${#lines[@]}" -le 5 ]
+  assert_file_contains "$(here plan-recovery/log)" 'etcdutl snapshot restore'
+  applied "${rewrite}" --verbose
+  assert_output --partial 'run: etcd --data-dir'
+}
+
+@test "a failure names the command, shows its output, and gives the command to run next" {
+  world_before "${restore}"
+  fault 'etcdutl snapshot restore*' fail '3 Error: input/output error'
+  fails 1 'Error: input/output error' "${restore}"
+  assert_line --regexp 'ERROR: .*status 3: .*etcdutl snapshot restore plan-recovery/acme-host-1-'
+  assert_equal "$(grep -c ERROR <<<"${output}")" 1
+  assert_fix "bash ${GENERATED}/${restore} --apply"
+  assert_file_contains "$(here plan-recovery/log)" 'exit status 1'
+}
+
+@test "a failure in a preflight check is reported once, with its command" {
+  build_world "${three}"
+  fault 'df *' fail '1 df: Input/output error'
+  refused 1 'df -k' "${prepare}"
+  assert_equal "$(grep -c ERROR <<<"${output}")" 1
+}
+
+@test "a tool that fails with one of the scripts' own exit statuses is still reported" {
+  world_before "${restore}"
+  fault 'etcdutl snapshot restore*' fail '77 Error: permission denied'
+  fails 1 'Error: permission denied' "${restore}"
+}
+
+@test "--help describes the script, and contacts nothing" {
+  build_world "${three}"
+  run_script "${restore}" --help
+  assert_ended 0
+  assert_line --partial '02-restore-on-host-1.sh: '
+  assert_line --partial 'Exit status: '
+  refute_line --partial 'shellcheck'
+  assert_not_ran '(docker|curl|etcd)'
+}

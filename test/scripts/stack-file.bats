@@ -1,0 +1,90 @@
+#!/usr/bin/env bats
+# The day after: deploying a stack file that pins replaced nodes would lose quorum again.
+load case
+
+finish='total-loss/09-verify-on-node-1.sh'
+stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
+
+@test "phase 8 writes a corrected stack file next to the original, and warns until that is replaced" {
+  local host
+  world_after "${finish}"
+  for host in node-{1..4}; do
+    assert_file_contains "${stack_file}" "node.id==nd1x${host/-/}"
+    assert_file_contains "${stack_file}.corrected" "node.id==$(get_state "host/${host}/node")"
+  done
+  already_done "${finish}"
+  assert_line --regexp 'WARNING: .*/root/control-plane.yaml.corrected'
+  mv -- "${stack_file}.corrected" "${stack_file}"
+  already_done "${finish}"
+  refute_line --regexp 'WARNING: .*(stack|yaml)'
+}
+
+@test "constraints that cannot be corrected are listed for every moved service" {
+  local host
+  world_after "${finish}"
+  sed -i 's/node.id==/node.labels.name==/' "${stack_file}"
+  already_done "${finish}"
+  for host in node-{1..4}; do
+    assert_output --partial "pin service ${host} to node.id==$(get_state "host/${host}/node")"
+  done
+}
+
+# Reads a stack file. The correction must turn old1 into new1 and old10 into new10, and change nothing else.
+assert_corrected() {
+  local file="${WORLD}/tmp/stack.yaml"
+  build_world "${three}"
+  cat >"${file}"
+  run_function "${verify}" "get_corrected_stack '${file}' \$'host-1 new1\nhost-10 new10' >'${file}.corrected'"
+  assert_ended 0
+  sed 's/old1/new1/g' "${file}" | diff - "${file}.corrected"
+}
+
+@test "the correction keeps comments, quotes, anchors and other services" {
+  assert_corrected <<'YAML'
+---
+x-common: &common
+  image: control-plane
+services:
+    host-10:   # room B
+        <<: *common
+# a comment in the first column
+
+        deploy:
+            placement:
+                constraints:
+                - "node.id == old10"  # see docker node ls
+                # - node.id==retired
+                - node.role==manager
+    'host-1': &first
+        deploy:
+            placement:
+                constraints: [node.id!=spare, 'node.id==old1']
+    monitoring:
+        deploy: {placement: {constraints: [node.id==other]}}
+YAML
+}
+
+@test "the correction ignores host names that are keys inside another service" {
+  assert_corrected <<'YAML'
+services:
+  proxy:
+    extra_hosts:
+      host-1: 192.168.104.1
+    deploy:
+      placement:
+        constraints:
+          - node.id==other
+  host-1: {deploy: {placement: {constraints: [node.id==old1]}}}
+YAML
+}
+
+@test "the correction keeps Windows line endings" {
+  printf '%s\r\n' services: '  host-1:' '' '    deploy:' '      placement:' '        constraints:' '          - node.id==old1' \
+    >"${BATS_TEST_TMPDIR}/crlf"
+  assert_corrected <"${BATS_TEST_TMPDIR}/crlf"
+}
+
+@test "the correction reads a stack file in JSON" {
+  assert_corrected < <(jq -n '.services["host-1"].deploy.placement.constraints = ["node.id==old1"]
+    | .services["host-10"].deploy.placement.constraints = ["node.id==old10"]')
+}
