@@ -125,7 +125,7 @@ write_corrected_stack() {
 }
 
 report_stack_file() {
-  local file name node
+  local file name node host
   file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
     warn "${file} pins replaced nodes, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
@@ -136,4 +136,9 @@ report_stack_file() {
       warn "before the next docker stack deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
     fi
   done <<<"${PINS}"
+  for host in "${HOSTS[@]}"; do
+    if ! is_registered "${host}"; then
+      warn "unless ${host} joins again, delete its service from your stack file: a deploy would let it start with its old data"
+    fi
+  done
 }
