@@ -47,38 +47,40 @@ has_foreign_swarm_certificate() {
 get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
+# Given Docker's whole join command, it also takes SWARM_MANAGER from it: the Swarm may use another network than etcd.
 require_swarm_token() {
   local role="$1"
-  local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token -q ${role}"
+  local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
   SWARM_TOKEN=''
   if is_dry_run && [[ "${file:--}" == '-' || -p "${file}" ]]; then
     info "You will need the Swarm's join token. To get it, ${how}"
     return
   elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
-    info "Paste the Swarm's join token (${how}):"
+    info "Paste the line with the Swarm's join token (${how}):"
     read -rs SWARM_TOKEN || true
   elif [[ -r "${file}" ]]; then
     SWARM_TOKEN=$(<"${file}")
   fi
-  if [[ ! "${SWARM_TOKEN}" =~ SWMTKN-[A-Za-z0-9-]+ ]]; then
+  if [[ ! "${SWARM_TOKEN}" =~ (SWMTKN-[A-Za-z0-9-]+)(\ +([^[:space:]]+:[0-9]+))? ]]; then
     die 64 "the Swarm's join token is required${file:+, and ${file} does not contain one}" \
       "${how}; then add --swarm-token-file FILE here, or - to paste it"
   fi
-  SWARM_TOKEN="${BASH_REMATCH[0]}"
+  SWARM_TOKEN="${BASH_REMATCH[1]}"
+  SWARM_MANAGER="${BASH_REMATCH[3]:-${RECOVERY_SWARM}}"
 }
 
 # This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
 join_swarm() {
-  local address
-  address=$(get_advertise_address)
-  jq -R --arg own "${address}" --arg remote "${RECOVERY_SWARM}" \
+  local address='' # Docker then advertises the address from which it reaches the manager
+  if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then address=$(get_advertise_address); fi
+  jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
     '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
     <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker swarm leave --force; fi
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   if [[ -s "${SCRATCH}/output" ]]; then
-    die 78 "could not join the Swarm at ${RECOVERY_SWARM}: $(<"${SCRATCH}/output")" \
+    die 78 "could not join the Swarm at ${SWARM_MANAGER}: $(<"${SCRATCH}/output")" \
       'check the token and ports 2377 and 7946, or run docker swarm join yourself; then run this script again'
   fi
 }
