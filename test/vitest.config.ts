@@ -4,7 +4,7 @@ import { defineConfig } from 'vitest/config';
 export default defineConfig({
   root: fileURLToPath(new URL('..', import.meta.url)),
   test: {
-    include: ['test/{browser,compiler,conventions}/**/*.test.ts', 'test/*.test.ts'],
+    include: ['test/{browser,compiler,conventions,databases}/**/*.test.ts', 'test/*.test.ts'],
     // A file that begins with @module-tag slow runs with `npm run test:all`, not with `npm test`.
     tags: [{ name: 'slow' }],
     // vitest leaves one processor to the person at the keyboard; nobody waits for another window here.

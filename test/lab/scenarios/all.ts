@@ -1,5 +1,6 @@
 // The scenarios, by number.
 
+import { spockScenarios } from '../spock/scenarios.ts';
 import type { Scenario } from '../stage.ts';
 import { oneReplaced, oneReplacedOlder } from './02-one-replaced.ts';
 import { totalLoss } from './03-total-loss.ts';
@@ -24,6 +25,7 @@ import { losses } from './losses.ts';
 
 const all: readonly Scenario[] = [
   ...losses,
+  ...spockScenarios,
   oneReplaced,
   oneReplacedOlder,
   totalLoss,

@@ -1,0 +1,131 @@
+// A Control Plane, etcd and Docker that answer with responses recorded from a real cluster.
+
+import { readFileSync } from 'node:fs';
+import { gzipSync } from 'node:zlib';
+
+type Instance = {
+  id: string;
+  host_id: string;
+  node_name: string;
+  state: string;
+  error?: string;
+  postgres?: { role?: string; version?: string };
+  spock?: { version: string; subscriptions?: unknown[] };
+};
+
+type Placed = { host_ids: string[]; [field: string]: unknown };
+type Spec = { nodes: Placed[]; services?: Placed[]; [field: string]: unknown };
+
+export type Database = {
+  id: string;
+  state: string;
+  created_at: string;
+  spec: Spec;
+  instances: Instance[];
+  service_instances?: { state: string }[];
+};
+
+type Host = { id: string; etcd_mode?: string; cohort: { member_id: string }; status: { state: string } };
+type Response = readonly [status: number, body: unknown];
+
+export function readRecording<T = Database>(name: string): T {
+  return JSON.parse(readFileSync(`test/fixtures/recordings/0.10-databases/${name}.json`, 'utf8'));
+}
+
+export function createCluster() {
+  const { hosts } = readRecording<{ hosts: Host[] }>('hosts');
+  return {
+    hosts,
+    database: readRecording('healthy-three-nodes'),
+    /** Served in rotation instead of `database`. */
+    samples: [] as Database[],
+    reads: 0,
+    tasks: [] as unknown[],
+    task: { status: 'completed' },
+    /** Fixed responses, by method and path. */
+    overrides: new Map<string, Response>(),
+    keyRoot: '',
+    etcd: new Map<string, string>(),
+    members: hosts.map(({ id }, n) => `a${n}, started, ${id}, https://${id}:2380, https://${id}:2379, false`),
+    /** For each node, its position in the WAL of other nodes. A query on any other node fails. */
+    progress: {} as Record<string, Record<string, number>>,
+    /** The output of docker, by the start of its arguments. */
+    docker: { ps: 'container' } as Record<string, string>,
+    commands: [] as string[],
+    /** Every request other than GET. */
+    changes: [] as string[],
+    bodies: [] as { spec: Spec }[],
+  };
+}
+
+export type Cluster = ReturnType<typeof createCluster>;
+
+export function setHostState({ hosts }: Cluster, hostId: string, state: string): void {
+  for (const host of hosts) if (host.id === hostId) host.status = { state };
+}
+
+export function respond(cluster: Cluster, method: string, path: string, body: string): Response {
+  if (path === '/tool') {
+    const output = runTool(cluster, body.split('\0'));
+    return output === undefined ? [500, ''] : [200, output];
+  }
+  if (method !== 'GET') cluster.changes.push(`${method} ${path}`);
+  if (method === 'POST') cluster.bodies.push(JSON.parse(body));
+  const override = cluster.overrides.get(`${method} ${path}`);
+  if (override !== undefined) return override;
+  if (path.endsWith('/create')) return [201, {}];
+  return [200, method === 'GET' ? readApi(cluster, path) : changeApi(cluster, method, path, body)];
+}
+
+function readApi(cluster: Cluster, path: string): unknown {
+  const { database, samples, hosts, tasks } = cluster;
+  if (path === '/v1/hosts') return { hosts };
+  if (path === '/v1/databases') return { databases: [{ ...database, spec: undefined }] };
+  if (path.endsWith('/tasks')) return { tasks };
+  if (path.endsWith('/tasks/t')) return cluster.task;
+  return samples[cluster.reads++ % samples.length] ?? database;
+}
+
+function changeApi(cluster: Cluster, method: string, path: string, body: string): unknown {
+  const { database, hosts } = cluster;
+  if (method === 'DELETE') {
+    cluster.hosts = hosts.filter(({ id }) => path !== `/v1/hosts/${id}`);
+  } else {
+    // The real one also stores the new spec before its task runs.
+    database.spec = JSON.parse(body).spec;
+    database.state = cluster.task.status === 'completed' ? 'available' : 'failed';
+    if (database.state === 'available') {
+      database.instances = database.instances.filter(({ host_id }) => !path.includes(host_id));
+    }
+  }
+  return hosts.some((host) => host.etcd_mode) ? { task: { task_id: 't' } } : {};
+}
+
+function runTool(cluster: Cluster, argv: readonly string[]): string | undefined {
+  const [tool, ...args] = argv.slice(0, -1);
+  const command = args.join(' ');
+  cluster.commands.push(`${tool} ${command}`);
+  if (tool === 'etcdctl') return runEtcdctl(cluster, command, args.at(-1) ?? '', argv.at(-1) ?? '');
+  const node = /host=postgres-db\d-(n\d)/u.exec(command)?.[1];
+  if (node === undefined) {
+    return Object.entries(cluster.docker).find(([start]) => command.startsWith(start))?.[1] ?? '';
+  }
+  const positions = Object.entries(cluster.progress[node] ?? {});
+  if (positions.length === 0) return undefined;
+  const rows = positions.map(([provider, lsn]) => [provider, { lsn, committed_at: 'TIME' }]);
+  cluster.docker['service logs'] = JSON.stringify(Object.fromEntries(rows));
+  return cluster.docker['service logs'];
+}
+
+function runEtcdctl(cluster: Cluster, command: string, key: string, input: string): string {
+  const { etcd, keyRoot, database } = cluster;
+  if (command.includes('member remove')) cluster.members = cluster.members.filter((line) => !line.startsWith(key));
+  if (command.includes('member')) return cluster.members.join('\n');
+  if (command.includes(' put ')) etcd.set(key, input);
+  const hostKey = `${keyRoot}/hosts/host-1`;
+  if (command.includes('--keys-only')) return hostKey.startsWith(key) ? hostKey : '';
+  const spec = key === `${keyRoot}/database_specs/${database.id}` ? JSON.stringify(database.spec) : '';
+  const value = etcd.get(key) ?? spec;
+  if (!command.includes('-w json')) return value;
+  return JSON.stringify(value === '' ? {} : { kvs: [{ value: gzipSync(value).toString('base64') }] });
+}

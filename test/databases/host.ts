@@ -1,0 +1,117 @@
+// Runs emitted scripts as host-1 of the recorded cluster, on a clock that only advances when they sleep.
+
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer, type RequestListener } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { expect, onTestFinished } from 'vitest';
+import { $ } from 'zx';
+import { assessQuorum, listRecoveryCandidates } from '../../compiler/cluster/quorum.ts';
+import { createScriptEmitter } from '../../compiler/emit/scripts/script.ts';
+import { loadTemplates } from '../../compiler/emit/templates.ts';
+import { parseInventory } from '../../compiler/inventory/parse.ts';
+import { buildPlan } from '../../compiler/plan/build.ts';
+import { createCluster, readRecording, respond } from './cluster.ts';
+
+const templates = loadTemplates();
+const recordedDataDirectory = '/data/pgedge/control-plane';
+
+function emitScript(orchestrator: string, name: string): string {
+  const hosts = [1, 2, 3].map((n) => ({
+    id: `host-${n}`,
+    addresses: [`192.0.2.${n}`],
+    dataDirectory: recordedDataDirectory,
+    mode: 'server',
+    state: n === 1 ? 'alive' : 'returning',
+  }));
+  const parsed = parseInventory(JSON.stringify({ cluster: 'acme', orchestrator, hosts }), 'inventory.json');
+  const choice = parsed.ok && listRecoveryCandidates(parsed.inventory)[0];
+  if (!parsed.ok || !choice) throw new Error(`invalid inventory: ${JSON.stringify(parsed)}`);
+  const plan = buildPlan(parsed.inventory, assessQuorum(parsed.inventory), choice);
+  const script = plan.scripts.find(({ path }) => path.endsWith(`${name}-on-host-1.sh`));
+  if (script === undefined) throw new Error(`the plan has no script ${name}`);
+  return createScriptEmitter(plan, templates)(script).text;
+}
+
+/** Replaces the clock, and the checks of the machine, which test/hazards covers. */
+const overrides = `
+get_uptime() { echo "$(<"\${DATA_DIR}/clock")"; }
+sleep() { echo "$(($(get_uptime) + (\${1%.*} == 5 ? 5 : 60)))" >"\${DATA_DIR}/clock"; }
+require_own_host() { :; }
+require_restored_cluster() { RUN_DIR=plan-recovery/run ETCDCTL_ENDPOINTS="\${RECOVERY_ETCD}"; }
+`;
+
+export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
+  const cluster = createCluster();
+  const directory = mkdtempSync(join(tmpdir(), 'databases-'));
+  const listener: RequestListener = async (request, response) => {
+    const [status, body] = respond(cluster, request.method ?? '', request.url ?? '', await text(request));
+    response.writeHead(status).end(typeof body === 'string' ? body : JSON.stringify(body));
+  };
+  const api = createServer(listener).listen(0, '127.0.0.1');
+  const socket = createServer(listener).listen(join(directory, 'socket'));
+  onTestFinished(() => {
+    api.close();
+    socket.close();
+    rmSync(directory, { recursive: true });
+  });
+  await once(api, 'listening');
+  const { port } = api.address() as AddressInfo;
+
+  const read = (path: string): string => readFileSync(join(directory, path), 'utf8');
+  function write(path: string, content = ''): void {
+    mkdirSync(dirname(join(directory, path)), { recursive: true });
+    writeFileSync(join(directory, path), content);
+  }
+  write('clock', '0');
+  write('plan-recovery/run/started');
+  write('instances/db1-n1-689qacsi/data/PG_VERSION');
+  mkdirSync(join(directory, 'bin'));
+  for (const tool of ['etcdctl', 'docker', 'psql']) {
+    symlinkSync(resolve('test/databases/tool.sh'), join(directory, 'bin', tool));
+  }
+  const resources = JSON.stringify(readRecording('resource-state'));
+  cluster.etcd.set('/resource_state/db1', resources.replaceAll(recordedDataDirectory, directory));
+
+  async function execute(name: string, functions: string, args: readonly string[]) {
+    const script = emitScript(orchestrator, name)
+      .replaceAll('192.0.2.', '127.0.0.')
+      .replaceAll(/\b(3000|2379|2380)\b/gu, String(port))
+      .replaceAll(recordedDataDirectory, directory)
+      .replaceAll('/etc/systemd/system', join(directory, 'units'))
+      .replaceAll('/var/run/docker.sock', join(directory, 'socket'))
+      .replace(/^main "\$@"$/mu, (main) => `PATH="${directory}/bin:$PATH"${overrides}${functions}\n${main}`);
+    write('script.sh', script);
+    const shell = $({ nothrow: true, quiet: true, input: '' });
+    const { exitCode, stdout, stderr } = await shell`bash ${join(directory, 'script.sh')} ${args}`;
+    expect(stdout + stderr + cluster.commands.join()).not.toMatch(/secret-\d/u);
+    return { status: exitCode, output: stdout + stderr };
+  }
+
+  return {
+    cluster,
+    port,
+    read,
+    write,
+    loseInstanceData: () => rmSync(join(directory, 'instances'), { recursive: true }),
+    directory,
+    /** Runs a whole script, such as `remove-host-3`. */
+    run: (name: string, ...args: readonly string[]) => execute(name, '', args),
+    /** Runs one function of a script. */
+    call: (name: string, functionName: string) =>
+      execute(name, `preflight() { require_restored_cluster; }; apply() { ${functionName}; }`, ['--apply']),
+  };
+}
+
+/** Matches the result of a script by its exit status and parts of its output. */
+export function expectExit(
+  result: { readonly status: number | null; readonly output: string },
+  status: number,
+  ...parts: readonly (string | RegExp)[]
+): void {
+  expect(result.status, result.output).toBe(status);
+  for (const part of parts) expect(result.output).toMatch(part);
+}

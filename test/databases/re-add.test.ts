@@ -1,0 +1,107 @@
+// @module-tag slow
+
+import { expect, test } from 'vitest';
+import { type Database, readRecording, setHostState } from './cluster.ts';
+import { expectExit, startHost } from './host.ts';
+import { storedSpec } from './specs.ts';
+
+const update = 'POST /v1/databases/db1?force_update=true';
+
+/** host-2 has been removed and has joined again. n3 has more of n2 than n1 has. */
+async function replaceHost2(database = readRecording('with-service'), progressOfN3: Record<string, number> = { n2: 2 }) {
+  const host = await startHost();
+  const { cluster } = host;
+  const { hosts, members } = cluster;
+  cluster.database = structuredClone(database);
+  cluster.progress = { n1: { n2: 1 }, n3: progressOfN3 };
+  cluster.members = members.slice(0, 1);
+  setHostState(cluster, 'host-2', 'unreachable');
+  expectExit(await host.run('remove-host-2', '--apply', '--accept-divergence', 'db1'), 0);
+  Object.assign(cluster, { hosts, members, changes: [], bodies: [] });
+  setHostState(cluster, 'host-2', 'healthy');
+  // For the verification at the end.
+  cluster.database.instances = database.instances;
+  return { ...host, reAdd: (...args: string[]) => host.run('re-add-host-2', '--apply', ...args) };
+}
+
+test('adds the node and its service to the current spec, from the most complete survivor', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  Object.assign(cluster.database.spec, { postgresql_conf: { work_mem: '16MB' }, restore_config: {} });
+  expectExit(await reAdd(), 78, 'pause writes to db1', '--writes-paused');
+  expectExit(await reAdd('--writes-paused'), 0, 'node n2, copied from n3; service rest', /db1 +ok/u);
+  expect(cluster.bodies[0]?.spec).toMatchObject({
+    postgresql_conf: { work_mem: '16MB' },
+    nodes: [{ name: 'n1' }, { name: 'n3' }, { name: 'n2', host_ids: ['host-2'], source_node: 'n3' }],
+    services: [{ service_id: 'rest', host_ids: ['host-2'] }],
+  });
+  expect(cluster.bodies[0]?.spec).not.toHaveProperty('restore_config');
+  expectExit(await reAdd(), 0, 'Already done');
+  expect(cluster.changes).toEqual([update]);
+});
+
+test("restores the node's secrets and its place among a service's targets", async () => {
+  const database: Database = readRecording('healthy-three-nodes');
+  const backup = { backup_config: { repositories: [{ s3_key_secret: 'secret-7' }] } };
+  Object.assign(database.spec.nodes[1] ?? {}, backup);
+  database.spec.services = storedSpec.services;
+  const { cluster, reAdd } = await replaceHost2(database);
+  expectExit(await reAdd('--writes-paused'), 0);
+  expect(cluster.bodies[0]?.spec).toMatchObject({
+    nodes: [{}, {}, backup],
+    services: [{ host_ids: ['host-1', 'host-2'], database_connection: { target_nodes: ['n1', 'n2'] } }],
+  });
+});
+
+test('a replica needs no pause', async () => {
+  const database = readRecording('healthy-with-replicas');
+  const { cluster, reAdd } = await replaceHost2(database);
+  expectExit(await reAdd(), 0, 'a replica of n1');
+  expect(cluster.bodies[0]?.spec.nodes).toEqual(database.spec.nodes);
+});
+
+test('never guesses the source node', async () => {
+  const { reAdd, run } = await replaceHost2(undefined, {});
+  expectExit(await reAdd('--writes-paused'), 78, '--source-node NODE: n1 or n3');
+  expectExit(await reAdd('--writes-paused', '--source-node', 'n2'), 78, 'could not choose');
+  expectExit(await reAdd('--database', 'db'), 64, 'there is no database db');
+  expectExit(await run('re-add-host-2', '--writes-paused', '--database', 'db1', '--source-node', 'n1'), 3, 'copied from n1');
+});
+
+test('a retry sends the same nodes and reports that the copy may be incomplete', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  cluster.task = { status: 'failed' };
+  expectExit(await reAdd('--writes-paused'), 1);
+  cluster.task = { status: 'completed' };
+  expectExit(await reAdd('--writes-paused'), 0, 'its copy may be incomplete');
+  expect(cluster.bodies[1]).toEqual(cluster.bodies[0]);
+});
+
+test('refreshes Patroni for a member that joined after the last update', async () => {
+  const { run, call } = await replaceHost2();
+  expectExit(await call('verify', 'verify_databases'), 0, 'Patroni does not know etcd member host-3');
+  expectExit(await run('re-add-host-3', '--apply'), 0, 'Update the etcd members');
+  expectExit(await run('re-add-host-3'), 0, 'Already done');
+});
+
+test('leaves a newer database with the same id alone', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  cluster.database.created_at = '2030-01-01T00:00:00Z';
+  expectExit(await reAdd(), 0, 'Already done');
+});
+
+test('refuses a host that has not joined', async () => {
+  const { cluster, run } = await startHost();
+  cluster.hosts.pop();
+  expectExit(await run('re-add-host-3'), 78, 'host-3 has not joined');
+});
+
+test('rebuilds the node of the recovery host only if its data is gone', async () => {
+  const { cluster, run, loseInstanceData } = await startHost();
+  cluster.samples = [readRecording('healthy-three-nodes')];
+  cluster.progress = { n2: { n1: 5 }, n3: { n1: 5 } };
+  expectExit(await run('re-add-host-1'), 0, 'Already done');
+  loseInstanceData();
+  expectExit(await run('re-add-host-1', '--apply'), 78, '--writes-paused');
+  expectExit(await run('re-add-host-1', '--apply', '--writes-paused'), 0, 'node n1, copied from n2');
+  expect(cluster.changes).toEqual(['POST /v1/databases/db1?remove_host=host-1', update]);
+});

@@ -1,0 +1,211 @@
+// @module-tag slow
+
+import { createServer } from 'node:http';
+import { expect, onTestFinished, test } from 'vitest';
+import { readRecording, setHostState } from './cluster.ts';
+import { expectExit, startHost } from './host.ts';
+import { shownSpec, storedSpec } from './specs.ts';
+
+const update = 'POST /v1/databases/db1?remove_host=host-2';
+const removal = 'DELETE /v1/hosts/host-2';
+
+async function loseHost2(orchestrator?: 'systemd') {
+  const host = await startHost(orchestrator);
+  setHostState(host.cluster, 'host-2', 'unreachable');
+  host.cluster.progress = { n1: { n2: 900, n3: 1 }, n3: { n2: 900, n1: 2 } };
+  return { ...host, remove: (...args: string[]) => host.run('remove-host-2', '--apply', ...args) };
+}
+
+test('updates the database with everything that GET hides, then removes the host', async () => {
+  const { cluster, run, remove, read, port } = await loseHost2();
+  cluster.database.spec = shownSpec;
+  cluster.etcd.set('/database_specs/db1', JSON.stringify(storedSpec));
+  cluster.members[1] = `b, unstarted, , https://127.0.0.2:${port}, , true`;
+  expectExit(await run('remove-host-2'), 3, 'dropping n2', 'Cannot be undone');
+  expect(cluster.changes).toEqual([]);
+
+  expectExit(await remove(), 0);
+  expect(cluster.changes).toEqual([update, removal]);
+  expect(cluster.bodies[0]?.spec).toMatchObject({
+    port: 0,
+    memory: '8589934592',
+    cpus: '700m',
+    nodes: [
+      {
+        postgresql_conf: { archive_command: '' },
+        backup_config: { repositories: [{ azure_key: 'secret-1' }, { s3_key_secret: 'secret-2' }] },
+      },
+    ],
+    database_users: [{ password: 'secret-3' }, { password: 'secret-4' }],
+    services: [
+      {
+        host_ids: ['host-1'],
+        config: { retries: 0, pipelines: [{ name: 'p', api_key: 'secret-5' }] },
+        database_connection: { target_nodes: ['n1'] },
+      },
+    ],
+  });
+  expect(JSON.stringify(cluster.bodies[0])).not.toMatch(/"postgres_version"|"id":""|init_token|host-2/u);
+  expect(cluster.members).toHaveLength(2);
+  expect(JSON.parse(read('plan-recovery/run/specs/db1')).spec).toEqual(shownSpec);
+  expect(read('plan-recovery/log')).not.toMatch(/secret-\d/u);
+  expectExit(await remove(), 0, 'Already done');
+});
+
+test('removes a host a second time after it joined and was lost again', async () => {
+  const { cluster, remove } = await loseHost2();
+  const { hosts } = cluster;
+  expectExit(await remove(), 0);
+  cluster.hosts = hosts;
+  expectExit(await remove(), 0);
+  expect(cluster.changes).toEqual([update, removal, removal]);
+});
+
+test.each([
+  [200, 78, 'host-2 is running'],
+  [500, 75, 'host-2 is still listening'],
+])('refuses a host whose API answers %i', async (httpStatus, status, message) => {
+  const { cluster, remove, port } = await loseHost2();
+  const server = createServer((_, response) => response.writeHead(httpStatus).end()).listen(port, '127.0.0.2');
+  onTestFinished(() => void server.close());
+  expectExit(await remove(), status, message);
+  expect(cluster.changes).toEqual([]);
+});
+
+test('refuses a host that still reports to the cluster', async () => {
+  const { run } = await startHost();
+  expectExit(await run('remove-host-2', '--apply'), 75, 'that host-2 is down: up');
+});
+
+test.each(['/v1/databases', '/v1/databases/db1'])('an error from %s never means no databases', async (path) => {
+  const { cluster, remove } = await loseHost2();
+  cluster.overrides.set(`GET ${path}`, [500, {}]);
+  expectExit(await remove(), 75, 'could not');
+  expect(cluster.changes).toEqual([]);
+});
+
+test('two lost hosts leave in one update', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.database = readRecording('two-hosts-off');
+  setHostState(cluster, 'host-3', 'unreachable');
+  expectExit(await remove(), 78, 'Only if it is permanently lost, add --also host-3');
+  expectExit(await remove('--also', 'host-3'), 0);
+  expect(cluster.changes).toEqual([`${update}&remove_host=host-3`, removal]);
+});
+
+test('--also leaves a host that is up in its databases', async () => {
+  const { cluster, remove } = await loseHost2();
+  expectExit(await remove('--also', 'host-3'), 0);
+  expect(cluster.changes).toEqual([update, removal]);
+});
+
+test('a recovery host without its instance data leaves in the same update', async () => {
+  const { cluster, remove, loseInstanceData } = await loseHost2();
+  loseInstanceData();
+  expectExit(await remove(), 0, 'dropping n1, n2');
+  expect(cluster.changes).toEqual([`${update}&remove_host=host-1`, removal]);
+});
+
+test('refuses to drop the last node', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.database.spec.nodes = shownSpec.nodes.slice(1);
+  expectExit(await remove(), 78, 'is only on hosts that are gone');
+});
+
+test('a service from Control Plane 0.7 needs --connect-as', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.database.spec = { ...shownSpec, services: [{ host_ids: ['host-1'], connect_as: '' }] };
+  expectExit(await remove(), 78, 'add --connect-as USER: admin or reader');
+  expectExit(await remove('--connect-as', 'reader'), 0);
+  expect(cluster.bodies[0]?.spec.services).toMatchObject([{ connect_as: 'reader' }]);
+});
+
+test('Control Plane 0.6 only removes a host without databases', async () => {
+  const { cluster, remove } = await loseHost2();
+  for (const host of cluster.hosts) delete host.etcd_mode;
+  expectExit(await remove(), 78, 'requires Control Plane 0.7');
+  cluster.overrides.set('GET /v1/databases', [200, {}]);
+  expectExit(await remove(), 0);
+  expect(cluster.changes).toEqual([removal]);
+});
+
+test('a failed update keeps the host, and the retry keeps the record of its node', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.task = readRecording<{ status: string }>('task-update-without-primary');
+  expectExit(await remove(), 1, 'has no primary');
+  cluster.task = { status: 'completed' };
+  expectExit(await remove(), 0);
+  expect(cluster.changes).toEqual([update, update, removal]);
+  expect(cluster.etcd.get('plan-recovery/removed/db1')).toContain('"name":"n2"');
+});
+
+test('an update that returns 404 has not succeeded', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.overrides.set(update, [404, {}]);
+  expectExit(await remove(), 1, 'returned 404');
+  expect(cluster.changes).toEqual([update]);
+});
+
+test('--release unblocks a stuck database, also under etcd_key_root', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.keyRoot = '/acme';
+  cluster.database.spec = shownSpec;
+  cluster.etcd.set('/acme/databases/db1', '{"state":"modifying"}');
+  cluster.overrides.set(update, [409, {}]);
+  expectExit(await remove(), 75, 'add --release DATABASE');
+  cluster.overrides.clear();
+  expectExit(await remove('--release', 'db1'), 0);
+  expect(cluster.etcd.get('/acme/databases/db1')).toContain('"state":"failed"');
+});
+
+test('waits for the replica of a lost primary to be promoted', async () => {
+  const { cluster, run } = await startHost();
+  cluster.database = readRecording('healthy-with-replicas');
+  setHostState(cluster, 'host-3', 'unreachable');
+  expectExit(await run('remove-host-3', '--apply'), 75, 'no primary on n2');
+  expect(cluster.changes).toEqual([]);
+});
+
+test('survivors that differ need confirmation, and verification repeats the repair', async () => {
+  const { cluster, remove, call } = await loseHost2();
+  cluster.progress.n3 = { n2: 1000 };
+  const finding = /n3 is the most complete copy of n2 .* n1 is 100 bytes of WAL behind/u;
+  expectExit(await remove('--accept-divergence', 'db11'), 78, finding, 'table-repair');
+  expect(cluster.changes).toEqual([]);
+  expectExit(await remove('--accept-divergence', 'db1'), 0);
+  expectExit(await call('verify', 'verify_databases'), 0, finding, 're-add-host-2-on-host-1.sh');
+});
+
+test('a survivor that cannot be queried does not count as equal', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.progress = {};
+  expectExit(await remove(), 78, 'could not determine how much n1, n3 received from n2');
+});
+
+test('without a local instance, a temporary service runs the query', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.progress.n3 = { n2: 1000 };
+  cluster.docker = {
+    'service inspect': JSON.stringify(readRecording('swarm-services')),
+    'service ps': 'Complete 1 second ago',
+  };
+  expectExit(await remove(), 78, 'n3 is the most complete');
+  const created = cluster.commands.find((command) => command.startsWith('docker service create'));
+  expect(created).toContain('"target=/opt/pgedge/certificates","readonly"');
+  expect(created).not.toContain('/opt/pgedge/data');
+  expect(cluster.commands.at(-1)).toBe('docker service rm plan-recovery-query');
+});
+
+test('with systemd, the local psql runs the query', async () => {
+  const { cluster, remove } = await loseHost2('systemd');
+  const stored = JSON.parse(cluster.etcd.get('/resource_state/db1') ?? '');
+  const attributes = { ca_cert: 'YQ==', superuser_cert: 'Yg==', superuser_key: 'Yw==' };
+  const certificates = cluster.database.instances.map(({ id }) => [id, { attributes }]);
+  stored.state.resources['common.postgres_certs'] = Object.fromEntries(certificates);
+  cluster.etcd.set('/resource_state/db1', JSON.stringify(stored));
+  expectExit(await remove(), 0);
+  expect(cluster.commands.filter((command) => !command.startsWith('etcdctl'))).toEqual([
+    expect.stringMatching(/^psql .*-n1-/u),
+    expect.stringMatching(/^psql .*-n3-/u),
+  ]);
+});

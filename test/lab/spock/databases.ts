@@ -1,0 +1,69 @@
+// Creates and deletes Spock databases through the Control Plane, and connects to their nodes.
+
+import { ask, type Cluster, hostOf, mustAnswer } from '../cluster.ts';
+import { outside, until } from '../machines.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+export type DatabaseNode = {
+  readonly name: string;
+  readonly port: number;
+  /** The first host starts as the primary. */
+  readonly host_ids: readonly string[];
+};
+
+export type Database = { readonly id: string; readonly nodes: readonly DatabaseNode[] };
+
+export const clientEnvironment = { PGUSER: 'admin', PGPASSWORD: 'lab-only', PGDATABASE: 'app' };
+
+/** Creates the database with the replicated table `writes`. */
+export async function createDatabase(cluster: Cluster, { id, nodes }: Database): Promise<void> {
+  const { PGUSER: username, PGPASSWORD: password, PGDATABASE: name } = clientEnvironment;
+  const spec = {
+    database_name: name,
+    database_users: [{ username, password, db_owner: true, attributes: ['SUPERUSER', 'LOGIN'] }],
+    postgresql_conf: { max_connections: 60, shared_buffers: '32MB' },
+    nodes,
+  };
+  await runTask(cluster, id, 'POST', '/v1/databases', { id, spec });
+  const table = 'CREATE TABLE IF NOT EXISTS writes (id uuid PRIMARY KEY)';
+  for (const node of nodes.slice(0, 1)) await query(cluster, node, table);
+}
+
+/** Sends a request that changes a database, and waits for its task to complete. */
+export async function runTask(
+  cluster: Cluster,
+  databaseId: string,
+  method: 'POST' | 'DELETE',
+  path: string,
+  body?: unknown,
+): Promise<void> {
+  const host = hostOf(cluster, 'host-1');
+  const response = await mustAnswer(cluster, host, method, path, [200], body, 330);
+  const { task } = response as { readonly task: { readonly task_id: string } };
+  await until(`${method} ${path}`, 1200, async () => {
+    await sleep(2000);
+    const answer = await ask(cluster, host, 'GET', `/v1/databases/${databaseId}/tasks/${task.task_id}`);
+    const status = (answer.body as { readonly status?: string } | null)?.status;
+    if (status === 'failed') throw new Error(`${method} ${path}: ${answer.text}`);
+    return status === 'completed' || (method === 'DELETE' && answer.status === 404) || null;
+  });
+}
+
+/** The psql command that connects to whichever instance of the node accepts writes. */
+export function buildPsqlCommand(cluster: Cluster, node: DatabaseNode): readonly string[] {
+  const addresses = node.host_ids.map((id) => hostOf(cluster, id).machine.address);
+  const settings = [
+    `host=${addresses.join(',')} port=${node.port} target_session_attrs=read-write sslmode=disable`,
+    'connect_timeout=2 tcp_user_timeout=3000 keepalives_idle=2 keepalives_interval=1',
+  ];
+  return ['psql', '-XqAt', '--dbname', settings.join(' ')];
+}
+
+/** Runs SQL on the node's primary, waiting for one if necessary, and returns the rows. */
+export function query(cluster: Cluster, node: DatabaseNode, sql: string): Promise<string[]> {
+  const argv = [...buildPsqlCommand(cluster, node), '--command', sql];
+  return until(`${sql} on ${node.name}, port ${node.port}`, 120, async () => {
+    const { status, stdout } = await outside(cluster.network, argv, { env: clientEnvironment });
+    return status === 0 ? stdout.split('\n').filter(Boolean) : sleep(1000, null);
+  });
+}

@@ -1,0 +1,87 @@
+// One incident under continuous writes: runs the operator's commands, then counts lost rows and downtime.
+
+import { appendFile, mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Cluster, hostOf } from '../cluster.ts';
+import { attempt } from '../machines.ts';
+import { type Bundle, transcripts } from '../operator.ts';
+import type { Stage } from '../stage.ts';
+import { type Database, query } from './databases.ts';
+import { type Commit, startWriter } from './writer.ts';
+
+export type Site = {
+  readonly stage: Stage;
+  readonly cluster: Cluster;
+  readonly bundle: Bundle;
+  readonly databases: readonly Database[];
+};
+
+export type Incident = Awaited<ReturnType<typeof startIncident>>;
+
+/** Starts a writer on every node. */
+export async function startIncident(site: Site, name: string) {
+  const { stage, cluster, databases } = site;
+  const transcript = join(transcripts, stage.name, `${name}.txt`);
+  await mkdir(join(transcripts, stage.name), { recursive: true });
+  await rm(transcript, { force: true });
+  const nodes = databases.flatMap(({ id, nodes }) =>
+    nodes.map((node) => ({ id, node, writer: startWriter(cluster, node) })),
+  );
+  const commands: { readonly host: string; readonly at: number }[] = [];
+  let pausedAt: number | undefined;
+  await sleep(5000);
+
+  /** Runs a command in the bundle's directory on a host, and returns its output. */
+  async function type(host: string, command: string, expectedStatus = 0): Promise<string> {
+    commands.push({ host, at: Date.now() });
+    const argv = ['bash', '-ec', `cd /root/recovery/host-1; exec 2>&1; ${command}`];
+    const { status, stdout, seconds } = await attempt(hostOf(cluster, host).machine, argv, { timeout: 1800 });
+    const summary = `${host}# ${command} (status ${status}, ${seconds.toFixed(0)} s)`;
+    stage.note(summary);
+    await appendFile(transcript, `${summary}\n${stdout}\n`);
+    if (status !== expectedStatus) throw new Error(`${summary}\n${stdout}`);
+    return stdout;
+  }
+
+  async function pauseWrites(): Promise<void> {
+    pausedAt ??= Date.now();
+    await Promise.all(nodes.map(({ writer }) => writer.stop()));
+  }
+
+  /** Checks that a new row from every node reaches all the others, and reports on each node. */
+  async function measure() {
+    await pauseWrites();
+    const insert = 'INSERT INTO writes VALUES (gen_random_uuid()) RETURNING id';
+    const probes = await Promise.all(nodes.map(async ({ id, node }) => ({ id, rows: await query(cluster, node, insert) })));
+    await sleep(10_000);
+    const results = [];
+    for (const { id, node, writer } of nodes) {
+      const label = `${id}/${node.name}`;
+      const stored = new Set(await query(cluster, node, 'SELECT id FROM writes'));
+      if (probes.some((probe) => probe.id === id && probe.rows.some((row) => !stored.has(row)))) {
+        throw new Error(`${label} does not receive new rows`);
+      }
+      if (writer.commits.length === 0) throw new Error(`${label} never accepted a write`);
+      const acknowledged = nodes.filter((peer) => peer.id === id).flatMap((peer) => peer.writer.commits);
+      const missing = acknowledged.filter((commit) => !stored.has(commit.id)).length;
+      const outages = describeOutages(writer.commits, commands[0]?.at ?? 0, pausedAt ?? 0);
+      const text = `${name}: ${label} is missing ${missing} of ${acknowledged.length} acknowledged rows; unwritable ${outages}`;
+      await appendFile(transcript, `${text}\n`);
+      results.push({ label, missing, text });
+    }
+    return results;
+  }
+
+  return { ...site, commands, type, pauseWrites, measure };
+}
+
+/** Lists the gaps of more than 3 s between commits, with times relative to the first command. */
+function describeOutages(commits: readonly Commit[], firstCommand: number, end: number): string {
+  const times = [...commits.map(({ at }) => at), end].map((at) => (at - firstCommand) / 1000);
+  const outages = times.flatMap((to, index) => {
+    const from = times[index - 1] ?? to;
+    return to - from > 3 ? [`${(to - from).toFixed(1)} s (${from.toFixed(1)} to ${to.toFixed(1)})`] : [];
+  });
+  return outages.join(', ') || '0 s';
+}

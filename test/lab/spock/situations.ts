@@ -1,0 +1,141 @@
+// The incidents that the Spock scenarios go through. Each starts and ends with three healthy hosts.
+
+import assert from 'node:assert/strict';
+import { basename, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { handOverToken, hostOf } from '../cluster.ts';
+import { copyIn, rootOf, run } from '../machines.ts';
+import { scriptOf } from '../operator.ts';
+import { lose, replaceHost, returnHosts, twoOfThree } from '../stage.ts';
+import { pullPostgres } from './cluster.ts';
+import { createDatabase, type Database, query, runTask } from './databases.ts';
+import type { Incident } from './incident.ts';
+
+export type Situation = {
+  readonly name: string;
+  readonly run: (incident: Incident) => Promise<void>;
+  /** The nodes that are expected to miss rows, as DATABASE/NODE. */
+  readonly behind?: readonly string[];
+};
+
+const recover = 'bash recover.sh --yes';
+const restore = `${recover} --fenced host-2,host-3`;
+
+export const situations: readonly Situation[] = [
+  { name: 'return', run: bothHostsReturn },
+  { name: 'replaced', run: oneHostIsReplaced, behind: ['db1/n2'] },
+  { name: 'new-swarm', run: swarmIsLost },
+  { name: 'old-backup', run: backupIsOlder },
+  { name: 'new-machine', run: recoveryHostIsReplaced },
+];
+
+async function bothHostsReturn(incident: Incident): Promise<void> {
+  await loseQuorum(incident, twoOfThree);
+  await incident.type('host-1', restore);
+  await bringBack(incident, twoOfThree);
+  assert.match(await incident.type('host-1', recover), /db1 +ok +3\/3 +- +6\/6/u);
+}
+
+async function oneHostIsReplaced(incident: Incident): Promise<void> {
+  const { stage, cluster, bundle, type } = incident;
+  // From here on, the rows of n3 only reach n1.
+  await lose(stage, cluster, ['host-2']);
+  await sleep(10_000);
+  await loseQuorum(incident, ['host-3']);
+  await type('host-1', restore);
+  await bringBack(incident, ['host-2']);
+  const refusal = await type('host-1', `${recover} --gone host-3`, 78);
+  assert.match(refusal, /n1 is the most complete copy of n3 .* n2 is \d+ bytes/u);
+  await type('host-1', `${recover} --gone host-3 --accept-divergence db1`);
+  await replaceHost(stage, cluster, 'host-3', bundle);
+  await pullPostgres(cluster, 'host-3');
+  await bringBack(incident, ['host-3']);
+  assert.match(await type('host-1', recover), /re-add-host-3-on-host-1\.sh/u);
+  await reAdd(incident, 'host-3', '');
+}
+
+async function swarmIsLost(incident: Incident): Promise<void> {
+  const { cluster, type } = incident;
+  await takeBackup(incident);
+  await loseQuorum(incident, twoOfThree);
+  await run(hostOf(cluster, 'host-1').machine, ['docker', 'swarm', 'leave', '--force']);
+  assert.match(await type('host-1', restore), /Recreated network db1-database/u);
+  await bringBack(incident, twoOfThree);
+  await type('host-1', recover);
+}
+
+async function backupIsOlder(incident: Incident): Promise<void> {
+  const { cluster, type } = incident;
+  const node = { name: 'n1', port: 5441, host_ids: ['host-2'] };
+  const created: Database = { id: 'created', nodes: [node] };
+  await createDatabase(cluster, { id: 'deleted', nodes: [{ ...node, port: 5440 }] });
+  const backup = await takeBackup(incident);
+  await runTask(cluster, 'deleted', 'DELETE', '/v1/databases/deleted');
+  await createDatabase(cluster, created);
+  const rows = await query(cluster, node, 'INSERT INTO writes VALUES (gen_random_uuid()) RETURNING id');
+  await loseQuorum(incident, twoOfThree);
+  assert.match(await type('host-1', `${restore} --from ${backup}`), /database created was created after/u);
+  await bringBack(incident, twoOfThree);
+
+  // The operator pastes both remedies from the report.
+  const report = await type('host-1', recover, 75);
+  for (const remedy of [/^( {4}cd .*?force=true')$/msu, /To adopt its data, run "(.*?)"/u]) {
+    await type('host-1', remedy.exec(report)?.[1] ?? assert.fail(`no ${remedy} in ${report}`));
+  }
+  await sleep(15_000); // The removed container holds its port until it has stopped.
+  await createDatabase(cluster, created);
+  assert.deepEqual(await query(cluster, node, 'SELECT id FROM writes'), rows);
+  await type('host-1', recover);
+  await runTask(cluster, 'created', 'DELETE', '/v1/databases/created');
+}
+
+async function recoveryHostIsReplaced(incident: Incident): Promise<void> {
+  const { stage, cluster, bundle, type } = incident;
+  const { machine } = hostOf(cluster, 'host-1');
+  const backup = await takeBackup(incident);
+  const offHost = hostOf(cluster, 'host-2').machine;
+  const copy = `/srv/${basename(backup)}`;
+  await copyIn(offHost, join(rootOf(machine), backup), copy);
+  await lose(stage, cluster, ['host-1']);
+  await lose(stage, cluster, twoOfThree);
+  await replaceHost(stage, cluster, 'host-1', bundle);
+  await pullPostgres(cluster, 'host-1');
+  await copyIn(machine, join(rootOf(offHost), copy), copy);
+  await type('host-1', `${restore} --from ${copy}`);
+  await bringBack(incident, twoOfThree);
+  assert.match(await type('host-1', recover, 75), /re-add-host-1-on-host-1\.sh/u);
+  await reAdd(incident, 'host-1', '--accept-divergence db1');
+}
+
+/** The operator logs in a minute later. By then, nodes that have a replica are read-only. */
+async function loseQuorum({ stage, cluster }: Incident, hosts: readonly string[]): Promise<void> {
+  await lose(stage, cluster, hosts);
+  await sleep(60_000);
+}
+
+async function bringBack({ stage, cluster, type }: Incident, hosts: readonly string[]): Promise<void> {
+  for (const host of hosts) {
+    await handOverToken(cluster, 'host-1', host, 'manager');
+    await returnHosts(stage, cluster, [host]);
+    await type(host, `${recover} --swarm-token-file /root/swarm-token`);
+  }
+}
+
+/** Returns the path of a new backup on host-1. */
+async function takeBackup({ cluster, bundle }: Incident): Promise<string> {
+  const { machine, dataDirectory } = hostOf(cluster, 'host-1');
+  await run(machine, ['bash', `/root/recovery/host-1/${scriptOf(bundle, 'snapshot', 'host-1').path}`, '--apply']);
+  const { stdout } = await run(machine, ['sed', '-n', 's/^file //p', `${dataDirectory}/plan-recovery/backup`]);
+  return stdout.trim();
+}
+
+async function reAdd({ cluster, type, pauseWrites }: Incident, host: string, options: string): Promise<void> {
+  await pauseWrites();
+  const output = await type('host-1', `bash if-needed/re-add-${host}-on-host-1.sh --apply --writes-paused ${options}`);
+  assert.doesNotMatch(output, /could not/u);
+  for (const { machine, dataDirectory } of cluster.hosts) {
+    const count = `grep -hc ':2379$' ${dataDirectory}/instances/*/configs/patroni.yaml | sort -u`;
+    const { stdout } = await run(machine, ['sh', '-c', count]);
+    assert.equal(stdout, '3\n', `every Patroni on ${machine.name} lists three etcd members`);
+  }
+}

@@ -1,0 +1,38 @@
+// An application that inserts a row into one node twice a second and remembers every commit.
+
+import { spawn } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Cluster } from '../cluster.ts';
+import { buildPsqlCommand, clientEnvironment, type DatabaseNode } from './databases.ts';
+
+export type Commit = { readonly id: string; readonly at: number };
+
+export type Writer = { readonly commits: readonly Commit[]; readonly stop: () => Promise<void> };
+
+export function startWriter(cluster: Cluster, node: DatabaseNode): Writer {
+  const commits: Commit[] = [];
+  const argv = ['--target', String(cluster.network.pid), '--net', ...buildPsqlCommand(cluster, node)];
+  const env = { PATH: process.env.PATH, ...clientEnvironment };
+  let running = true;
+  let disconnect = (): unknown => undefined;
+  const finished = (async () => {
+    while (running) {
+      const psql = spawn('nsenter', argv, { env, stdio: ['pipe', 'pipe', 'ignore'] });
+      disconnect = () => psql.kill();
+      // psql exits without reading its input when it cannot connect.
+      psql.stdin.on('error', () => {});
+      psql.stdin.end('INSERT INTO writes VALUES (gen_random_uuid()) RETURNING id \\watch 0.5\n');
+      for await (const id of createInterface(psql.stdout)) {
+        if (id !== '') commits.push({ id, at: Date.now() });
+      }
+      await sleep(500);
+    }
+  })();
+  const stop = (): Promise<void> => {
+    running = false;
+    disconnect();
+    return finished;
+  };
+  return { commits, stop };
+}
