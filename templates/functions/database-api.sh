@@ -91,7 +91,7 @@ load_databases() {
 # which POST would reject or treat as a change, so both are taken from the stored spec on standard input.
 build_update_request() {
   local database_file="$1"
-  jq -nc --slurpfile database "${database_file}" --arg user "${OPTIONS[--connect-as]:-}" '
+  jq -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}" '
     def complete($stored):
       if type == "object" and ($stored | type) == "object" then
         ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .

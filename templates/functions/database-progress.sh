@@ -74,8 +74,7 @@ compare_survivors() {
   directory=$(get_database_directory "${database}")
   get_database "${database}" >"${directory}/status.json"
   mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
-  lost_nodes=$(jq -nr '[input.spec.nodes[].name] - [input.spec.nodes[].name] | join(",")' \
-    "${directory}/request.json" "${directory}/removal.json")
+  lost_nodes=$(get_dropped_nodes "${directory}")
 
   if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)) || is_without_spock "${directory}/status.json"; then
     jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: []}'
@@ -104,7 +103,7 @@ require_equal_survivors() {
       warn "database ${database}: ${finding}"
     done <<<"${findings}"
     affected+="${affected:+,}${database}"
-    is_listed "${database}" "${OPTIONS[--accept-divergence]:-}" || unconfirmed+="${unconfirmed:+, }${database}"
+    is_listed "${database}" "${OPTIONS['--accept-divergence']:-}" || unconfirmed+="${unconfirmed:+, }${database}"
   done
   if [[ -n "${unconfirmed}" ]]; then
     die 78 "the surviving nodes of ${unconfirmed} may hold different rows, and replication will not repair that" \

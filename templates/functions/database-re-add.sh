@@ -57,7 +57,7 @@ plan_additions() {
 
   [[ -n "${copied}" ]] || return 0
   warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"
-  if [[ -z "${OPTIONS[--writes-paused]:-}" ]]; then
+  if [[ -z "${OPTIONS['--writes-paused']:-}" ]]; then
     die 78 "adding a node to ${copied} requires confirmation that writes are paused" \
       'pause the applications, then add --writes-paused'
   fi
@@ -67,7 +67,7 @@ plan_additions() {
 # current spec is kept. A node that has no other host is copied from a source node.
 build_addition_request() {
   local host="$1" record_file="$2"
-  jq -c --arg host "${host}" --slurpfile record "${record_file}" --arg chosen "${OPTIONS[--source-node]:-}" '
+  jq -c --arg host "${host}" --slurpfile record "${record_file}" --arg chosen "${OPTIONS['--source-node']:-}" '
     def add_host($saved; key):
       reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
         if any(.[]?; key == ($item | key)) then

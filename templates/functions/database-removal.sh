@@ -9,7 +9,9 @@ require_host_down() {
     die 78 "${host} is running and serves a cluster" \
       'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
   fi
-  if ! poll_until "${DEADLINE_SWARM}" "the ports of ${host} to close" closed probe_ports "${address}" "${ports[@]}"; then
+  # An uninitialized Control Plane at this address is the replacement machine.
+  if [[ "${state}" != 'uninitialized' ]] \
+    && ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" closed probe_ports "${address}" "${ports[@]}"; then
     die 75 "${host} is still listening on ${LAST_STATE}" \
       'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
   fi
@@ -123,15 +125,19 @@ save_database_specs() {
   run mv -T -- "${RUN_DIR}/specs.new" "${RUN_DIR}/specs"
 }
 
+# Prints the nodes that have no host left in removal.json, separated by commas.
+get_dropped_nodes() {
+  local directory="$1"
+  jq -sr 'map([.spec.nodes[].name]) | .[0] - .[1] | join(",")' "${directory}/request.json" "${directory}/removal.json"
+}
+
 describe_removal() {
   local database="$1"
-  local directory
+  local directory hosts nodes
   directory=$(get_database_directory "${database}")
-  jq -nr --arg database "${database}" --arg hosts "$(<"${directory}/removed-hosts")" '
-    [input.spec.nodes[].name] - [input.spec.nodes[].name]
-    | "Remove \($hosts) from database \($database)"
-      + if . == [] then "" else ", dropping \(join(", ")) and any rows not yet replicated from there" end' \
-    "${directory}/request.json" "${directory}/removal.json"
+  hosts=$(<"${directory}/removed-hosts")
+  nodes=$(get_dropped_nodes "${directory}")
+  echo "Remove ${hosts//,/, } from database ${database}${nodes:+, dropping ${nodes//,/, }}"
 }
 
 remove_database_hosts() {

@@ -63,12 +63,13 @@ test('removes a host a second time after it joined and was lost again', async ()
 
 test.each([
   [200, 78, 'host-2 is running'],
+  [409, 3, 'Preflight checks passed'],
   [500, 75, 'host-2 is still listening'],
-])('refuses a host whose API answers %i', async (httpStatus, status, message) => {
-  const { cluster, remove, port } = await loseHost2();
+])('if the host itself answers %i, the dry run exits with %i', async (httpStatus, status, message) => {
+  const { cluster, run, port } = await loseHost2();
   const server = createServer((_, response) => response.writeHead(httpStatus).end()).listen(port, '127.0.0.2');
   onTestFinished(() => void server.close());
-  expectExit(await remove(), status, message);
+  expectExit(await run('remove-host-2'), status, message);
   expect(cluster.changes).toEqual([]);
 });
 
