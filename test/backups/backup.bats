@@ -1,0 +1,103 @@
+#!/usr/bin/env bats
+# What a backup holds, and when it counts as a success.
+load case
+
+@test "an archive holds everything that a restore needs, and ordinary tools can check it" {
+  echo 'services: {}' >"${WORK}/site/stack.yaml"
+  expect 3 'Save and verify a backup' before/snapshot-on-host-1.sh
+  assert [ ! -e "${DATA}/plan-recovery" ]
+  back_up
+  assert_equal "$(stat -c %a "$(newest)") $(kept)" '600 1'
+  cd "${BATS_TEST_TMPDIR}"
+  tar -xf "$(newest)"
+  jq -r '.files | to_entries[] | "\(.value)  \(.key)"' manifest.json | sha256sum --check
+  assert_equal "$(jq -c '[.cluster, .host, .revision]' manifest.json)" '["acme","host-1",4]'
+  diff -r certificates "${DATA}/certificates"
+  cmp generated.config.json "${DATA}/generated.config.json"
+  cmp stack.yaml "${WORK}/site/stack.yaml"
+  cmp {files,}"${WORK}/site/app.env"
+  refute grep -q secret-1 "${DATA}/plan-recovery/log"
+}
+
+@test "without a stack file, the running services are exported, unless they use Swarm secrets" {
+  back_up
+  tar -xOf "$(newest)" stack.yaml | diff - "${FIXTURES}/stack.yaml"
+  edit_json "${WORK}/swarm/services.json" '.[0].Spec.TaskTemplate.ContainerSpec.Secrets = [{SecretName: "key"}]'
+  back_up 1 'stack control-plane could not be exported'
+}
+
+@test "the container's configuration and TLS files are found through its mounts" {
+  echo key >"${WORK}/site/my api.key"
+  echo certificate >"${WORK}/site/api.crt"
+  echo '{"http": {"server_cert": "/tls/api.crt"}}' >"${WORK}/site/config.json"
+  edit_json "${WORK}/swarm/container.json" '.[0] |= (.Mounts += [{Source: "\($work)/site", Destination: "/tls"}]
+    | .Args = ["run", "--config-path=/tls/config.json"] | .Config.Env = ["PGEDGE_HTTP__SERVER_KEY=/tls/my api.key"])'
+  back_up
+  tar -xf "$(newest)" -C "${BATS_TEST_TMPDIR}"
+  diff -r {"${BATS_TEST_TMPDIR}/files",}"${WORK}/site"
+  rehearse
+}
+
+@test "with systemd, it holds the configuration, the user's drop-ins and their TLS files" {
+  local drop_ins=/etc/systemd/system/pgedge-control-plane.service.d
+  overlay /etc
+  wrap systemctl 'exit 1'
+  mkdir -p "${drop_ins}"
+  touch "${WORK}/site/api."{crt,key} "${drop_ins}/plan-start-guard.conf"
+  echo "Environment=A=1 \"PGEDGE_HTTP__SERVER_KEY=${WORK}/site/api.key\"" >"${drop_ins}/tls.conf"
+  echo "{\"http\": {\"server_cert\": \"${WORK}/site/api.crt\"}}" >"${WORK}/site/config.json"
+  BUNDLE=systemd back_up
+  assert_equal "$(tar -tf "$(newest)" | sed -n 's,^files.*/,,p' | sort | xargs)" 'api.crt api.key config.json tls.conf'
+  refute grep -qiE 'docker|swarm' "${WORK}"/systemd/before/*-on-host-1.sh
+  rm "${WORK}/site/config.json"
+  BUNDLE=systemd back_up 1 'is incomplete'
+}
+
+@test "a damaged snapshot or archive is discarded before anything is pruned or copied" {
+  back_up
+  back_up
+  wrap etcdctl 'real "$@" && if [[ "$*" == *"snapshot save"* ]]; then corrupt "${!#}" "known value"; fi'
+  back_up 1 'the snapshot checksum does not match'
+  BUNDLE=encrypted back_up 1 'the snapshot checksum does not match'
+  wrap etcdctl 'real "$@"'
+  wrap tar 'real "$@" && if [[ "$1" == --create ]]; then corrupt plan-recovery/snapshots/.partial/*.tar "known value"; fi'
+  back_up 1 'the archive differs'
+  assert_equal "$(kept) $(ls "${WORK}/remote")" '1 2 '
+  assert [ -f "$(newest)" ]
+}
+
+@test "a Swarm worker is backed up, and passes its rehearsal once it has a stack file" {
+  echo worker >"${WORK}/swarm/role"
+  back_up 0 'WARNING: this backup has no stack file'
+  rehearse 78 "copy yours to ${WORK}/site/stack.yaml"
+  echo 'services: {}' >"${WORK}/site/stack.yaml"
+  back_up
+  rehearse
+}
+
+@test "an incomplete backup is saved but fails, and never displaces the last complete one" {
+  back_up
+  echo down >"${WORK}/swarm/role"
+  back_up 1 'Docker cannot inspect its container'
+  echo manager >"${WORK}/swarm/role"
+  rm "${WORK}/site/app.env"
+  back_up 1 "Missing: ${WORK}/site/app.env"
+  back_up 1 'is incomplete'
+  assert_equal "$(kept) $(get_record backup complete)" '1 3 4 no'
+  rehearse 1 'is incomplete'
+}
+
+@test "more configuration than a restore can read is refused" {
+  head -c 9M /dev/urandom >"${WORK}/site/app.env"
+  back_up 78 'a backup holds at most 8192 KiB'
+}
+
+@test "a database at its quota is backed up, and watch.sh reports the alarm" {
+  stop_control_plane
+  start_control_plane --quota-backend-bytes 100000
+  run ctl put /big < <(head -c 200000 /dev/zero)
+  assert_output --partial 'database space exceeded'
+  back_up
+  rehearse
+  expect 2 NOSPACE before/watch.sh
+}

@@ -1,0 +1,13 @@
+#!/usr/bin/env bash
+# Installs what the backup tests need, and runs a command in namespaces of its own with an empty directory in WORK.
+set -euo pipefail
+
+if ! type age rsync rclone >/dev/null 2>&1; then
+  apt-get update -qq
+  apt-get install -y -qq --no-install-recommends age rsync rclone >/dev/null
+fi
+ETCD_TOOLS=$(npx tsx test/tools/build.ts)
+WORK=$(mktemp -d)
+export ETCD_TOOLS WORK
+trap 'rm -rf --one-file-system -- "${WORK:?}"' EXIT
+unshare --mount --net --pid --fork --kill-child --mount-proc "$@"

@@ -1,0 +1,54 @@
+#!/usr/bin/env bats
+# Encryption, rsync and rclone.
+load case
+
+@test "each recipient can decrypt the copies, which accumulate in a target without a trailing slash" {
+  BUNDLE=encrypted
+  back_up
+  wrap rsync 'flock --nonblock . true && real "$@"' # a recovery could start during the transfer
+  back_up
+  refute_output --partial WARNING
+  assert_equal "$(find "${WORK}/remote/acme" -type f -printf '%m\n' | xargs)" '600 600'
+  refute grep -rqa -e secret-1 -e 'known value' "${WORK}/remote"
+  for key in key second-key; do
+    age -d -i "${WORK}/${key}" "${WORK}/remote/acme/$(get_record off-host-copy file)" | cmp - "$(newest)"
+  done
+  assert_equal "$(ls "${BACKUPS}/encrypted")" "$(get_record off-host-copy file)"
+  rehearse
+}
+
+@test "if encryption fails, the local backup stays and nothing leaves the host" {
+  wrap age 'echo "malformed recipient" >&2; exit 1'
+  BUNDLE=encrypted back_up 78 'cannot encrypt to before.recipients: malformed recipient'
+  assert_equal "$(kept) $(ls "${WORK}/remote")" '1 '
+}
+
+@test "a failed copy fails the script, and watch.sh reports it" {
+  BUNDLE=encrypted
+  mount_at "${WORK}/remote" -t tmpfs -o ro remote
+  back_up 1 'Read-only file system'
+  assert [ -f "$(newest)" ]
+  expect 1 'no off-host copy' before/watch.sh
+  mount -o remount,rw "${WORK}/remote"
+  back_up
+  run bash "${WORK}/encrypted/before/watch.sh"
+  refute_output --partial 'no off-host copy'
+}
+
+@test "rclone uses the inventory's proxy, even if rsync has failed; unencrypted copies get a warning" {
+  BUNDLE=proxied
+  overlay /root
+  mkdir -p /root/.config/rclone
+  # There is no route to this address. The server accepts absolute URLs, so it can play the proxy.
+  printf '[store]\ntype = webdav\nurl = http://192.168.104.3:8080\n' >/root/.config/rclone/rclone.conf
+  rclone serve webdav --addr 127.0.0.1:3128 "${BATS_TEST_TMPDIR}" >/dev/null 2>&1 3>&- &
+  SERVER_PID="$!"
+  wait_for_url http://127.0.0.1:3128
+  rmdir "${WORK}/remote"
+  back_up 1 "could not be copied to ${WORK}/remote/acme/"
+  cmp "${BATS_TEST_TMPDIR}"/acme/*.tar "$(newest)"
+  assert [ ! -e "${DATA}/plan-recovery/off-host-copy" ]
+  mkdir "${WORK}/remote"
+  back_up 0 "WARNING: off-host copies are unencrypted, and contain the cluster's CA key"
+  assert_equal "$(get_record off-host-copy encrypted)" no
+}

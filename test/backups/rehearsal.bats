@@ -1,0 +1,70 @@
+#!/usr/bin/env bats
+# A rehearsal passes only if the cluster could be recovered from the archive.
+load case
+
+fails() {
+  echo 'result passed' >"${DATA}/plan-recovery/rehearsal"
+  rehearse "$@"
+  assert_equal "$(get_record rehearsal result)" failed
+  assert [ ! -e "${DATA}/plan-recovery/rehearsing/copy" ]
+}
+
+@test "it takes a backup if there is none, reports the loss, and leaves only its record" {
+  expect 3 'there is no archive yet' before/rehearse-on-host-1.sh
+  assert [ ! -e "${DATA}/plan-recovery" ]
+  rehearse 0 ' 0 writes'
+  ctl put /one more
+  set_clock '10 hours'
+  mkdir -p "${DATA}/plan-recovery/rehearsing/copy/left-by-a-killed-run"
+  rehearse 0 ' 1 writes from the last 10 h'
+  assert_equal "$(ls "${DATA}/plan-recovery" | xargs) $(kept)" 'backup log rehearsal snapshots 1'
+  assert_equal "$(get_record rehearsal result) $(get_record rehearsal revision)" 'passed 4'
+}
+
+@test "it uses the archive's certificates, not the host's" {
+  cp "${DATA}"/certificates/etcd-{user,server}.key
+  back_up
+  cp "${WORK}/certificates/etcd-server.key" "${DATA}/certificates/"
+  fails 78 'etcd-server.key does not match'
+}
+
+@test "a backup that is old, from the future, behind the API or damaged fails" {
+  back_up
+  set_clock '3 days'
+  fails 78 'is out of date'
+  set_clock '3 days ago'
+  fails 78 'is dated in the future'
+  rm "${WORK}/tools/date"
+  edit_json "${WORK}/api/v1/databases" '.databases += [{id: "db"}]'
+  fails 78 'does not contain /databases/db'
+  corrupt "$(newest)" 'known value'
+  fails 78 'the snapshot checksum does not match'
+}
+
+@test "whatever would stop phase 1 fails it" {
+  back_up
+  # Each fault is found earlier than the one before, so none has to be repaired.
+  wrap etcd '[[ "$1" != --version ]] || real "$@"'
+  fails 78 'etcd does not start on the restored data'
+  assert [ -e "${DATA}/plan-recovery/rehearsing/etcd.log" ]
+  rm "${WORK}/api/v1/databases"
+  fails 75 'does not list the databases'
+  echo ENCRYPTED >"${WORK}/swarm/certificates/swarm-node.key"
+  fails 78 autolocked
+  wrap curl 'real "$@" | sed s/host-1/host-9/'
+  fails 78 'host-9 is a server of this cluster'
+  edit_json "${WORK}/swarm/container.json" '.[0].Config.Env = ["PGEDGE_HTTP__PORT=3001"]'
+  fails 78 'port 3001'
+  ln -sf "${WORK}/certificates/ca.crt" "${DATA}/certificates/"
+  fails 78 'symlink or mount point'
+  wrap etcdutl 'echo "etcdutl version: 3.7.0"'
+  fails 69 'https://github.com/etcd-io/etcd/releases'
+}
+
+@test "it finds the hosts and databases below etcd_key_root" {
+  for key in hosts/host-1 databases/db1; do
+    ctl del "/${key}"
+    ctl put "/site/${key}" '{}'
+  done
+  rehearse
+}
