@@ -118,10 +118,11 @@ list_configured_files() {
 # Describes the snapshot and the files in a directory, in manifest.json there.
 write_manifest() {
   local directory="$1" snapshot="$2"
-  local hashing created facts snapshot_ca own_ca checksums
+  local hashing created voters facts snapshot_ca own_ca checksums
   created=$(date +%s)
   hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
   hashing="$!"
+  voters=$(get_voters)
   facts=$(get_snapshot_facts "${snapshot}") || reject_new_backup 'etcdutl cannot read the snapshot'
   wait "${hashing}"
   snapshot_ca=$(jq -r .ca <<<"${facts}")
@@ -131,8 +132,9 @@ write_manifest() {
   checksums=$(cd -- "${directory}" && find . -type f -printf '%P\0' | sort -z | xargs -0 sha256sum --zero | tr '\0' '\n')
   checksums+=$'\n'"$(<"${SCRATCH}/snapshot.sha256")  snapshot.db"
   jq -nR --arg cluster "${CLUSTER}" --arg host "${HOST}" --argjson created "${created}" --argjson facts "${facts}" \
-    --arg missing "${MISSING}" \
-    '{format: "backup/1", $cluster, $host, $created} + $facts + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
+    --arg missing "${MISSING}" --arg voters "${voters}" \
+    '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
+      + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
     <<<"${checksums}" >"${directory}/manifest.json"
   (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
 }

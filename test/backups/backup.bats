@@ -11,7 +11,7 @@ load case
   cd "${BATS_TEST_TMPDIR}"
   tar -xf "$(newest)"
   jq -r '.files | to_entries[] | "\(.value)  \(.key)"' manifest.json | sha256sum --check
-  assert_equal "$(jq -c '[.cluster, .host, .revision]' manifest.json)" '["acme","host-1",4]'
+  assert_equal "$(jq -c '[.cluster, .host, .revision, .voters]' manifest.json)" '["acme","host-1",4,["host-1"]]'
   diff -r certificates "${DATA}/certificates"
   cmp generated.config.json "${DATA}/generated.config.json"
   cmp stack.yaml "${WORK}/site/stack.yaml"

@@ -2,7 +2,7 @@
 # shellcheck disable=SC2154,SC2312  # bats and host.bash set the variables
 bats_load_library bats-support
 bats_load_library bats-assert
-load host
+load ../backups/host
 
 setup() {
   rm -rf "${DATA:?}" "${WORK:?}"/{remote,site}
@@ -11,6 +11,7 @@ setup() {
   echo 'A=1' >"${WORK}/site/app.env"
   MOUNTS=()
   reset_fakes
+  if [[ -x "${WORK}/jq" ]]; then ln -s "${WORK}/jq" "${WORK}/tools/"; fi # test/timer uses the installed jq
   start_control_plane
 }
 

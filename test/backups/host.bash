@@ -76,6 +76,7 @@ reset_fakes() {
   mkdir -p "${WORK}"/{tools,swarm/certificates,api/v1}
   ln -s "${ETCD_TOOLS}"/etcd* "${FIXTURES}/docker" "${WORK}/tools/"
   cp "${FIXTURES}/services.json" "${WORK}/swarm/"
+  echo '{}' >"${WORK}/swarm/docker-state.json"
   echo manager >"${WORK}/swarm/role"
   echo 'EC PRIVATE KEY' >"${WORK}/swarm/certificates/swarm-node.key"
   echo '{"hosts": [{"id": "host-1"}]}' >"${WORK}/api/v1/hosts"

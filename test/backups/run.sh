@@ -3,6 +3,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
+bash test/scripts/quick-jq.sh
 export BATS_LIB_PATH="${PWD}/node_modules"
 bash test/backups/isolate.sh node_modules/bats/bin/bats --tap --timing "$@" test/backups \
   | awk '{ print; fflush() } /^ok / { passed++ } /^not ok / { failed++ }

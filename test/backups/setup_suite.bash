@@ -6,6 +6,7 @@ setup_suite() {
   source test/backups/host.bash
   mount -t tmpfs -o size=4g work "${WORK}"
   mount -t tmpfs shm /dev/shm
+  bash test/scripts/quick-jq.sh "${WORK}/lib" "${WORK}/jq"
   local key
   for key in key second-key wrong-key; do age-keygen -o "${WORK}/${key}" 2>/dev/null; done
   RECIPIENTS=$(cat "${WORK}/key" "${WORK}/second-key" | age-keygen -y)

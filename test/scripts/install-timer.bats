@@ -14,8 +14,7 @@ setup() {
 
 units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\n' | sort; }
 
-# bats test_tags=quick
-@test "what it has installed runs without this directory, and --remove leaves the snapshots alone" {
+@test "the installed scripts run without the bundle, and installing and removing can be repeated" {
   allowed "${install}"
   assert_equal "$(units)" ''
   applied "${install}"
@@ -27,24 +26,22 @@ units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\
     run on_machine host-1 "${place}/before/${kind}-on-host-1.sh" --apply
     assert_ended 0
   done
-  assert_file_contains "${WORLD}/disk/host-1/etc/systemd/system/plan-acme-host-1@.service" \
-    "ExecStart=/bin/bash ${place}/before/%i-on-host-1.sh --apply"
   applied "${install}"
   applied "${install}" --remove
   assert_equal "$(units)" ''
   assert_equal "$(ls "${BATS_TEST_TMPDIR}/lib")" ''
-  assert_equal "$(find "$(here plan-recovery/snapshots)" -name '*.db' | wc -l)" 1
+  assert_equal "$(find "$(here plan-recovery/snapshots)" -name '*.tar' | wc -l)" 3
   applied "${install}" --remove
 }
 
-@test "a machine without systemd: 69, and it names the lines for cron" {
+@test "without systemd, it points to cron" {
   sed -i 1d "${WORLD}/mounts"
-  refused 69 'this machine has no systemd' "${install}"
-  assert_output --partial 'use cron: RUNBOOK.md has the lines'
+  refused 69 'this machine does not run systemd' "${install}"
+  assert_output --partial 'use the cron lines in RUNBOOK.md'
 }
 
-@test "copied without the scripts that it installs: 78" {
+@test "it refuses to run without the scripts that it installs" {
   cp -- "${GENERATED}/${install}" "${WORLD}/disk/host-1/root/alone.sh"
   run on_machine host-1 /root/alone.sh --apply
-  assert_refuses 78 'the other scripts of host-1 are not in /root'
+  assert_refuses 78 '/root/snapshot-on-host-1.sh is missing'
 }

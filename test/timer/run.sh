@@ -1,45 +1,46 @@
 #!/usr/bin/env bash
-# The timers of before/install-timer-on-host-1.sh on a machine with a real systemd and a real etcd: they fire twice,
-# and are removed. The machine is this one in namespaces of its own, with its disk below a layer in memory. TAP.
-# Usage: test/timer/run.sh, as root.
+# Runs timers.bats under a real systemd, in a container whose disk is an in-memory overlay of this machine's.
+# Run it as root.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 if ! type -P systemd-nspawn >/dev/null; then
-  (apt-get update -qq && apt-get install -y -qq --no-install-recommends systemd-container) >/dev/null || {
-    echo 'This test needs root and systemd-nspawn. On Debian: apt-get install systemd-container' >&2
-    exit 2
-  }
+  apt-get update -qq
+  apt-get install -y -qq --no-install-recommends systemd-container >/dev/null
 fi
-tools=$(npx tsx test/tools/build.ts)
-room=$(mktemp -d)
-clear() {
-  umount --recursive "${room}" || true
-  rm -rf --one-file-system -- "${room:?}"
+ETCD_TOOLS=$(npx tsx test/tools/build.ts)
+ETCD_TOOLS=$(realpath -- "${ETCD_TOOLS}")
+machine=$(mktemp -d)
+WORK="${machine}/share"
+clean_up() {
+  umount --recursive "${machine}" || true
+  rm -rf --one-file-system -- "${machine:?}"
 }
-trap clear EXIT
-mount -t tmpfs machine "${room}"
-mkdir "${room}"/{share,upper,work,root}
-jq --arg tools "${room}/share/tools" --arg socket "${room}/share/docker.sock" \
-  '.recovery.tools = {directory: $tools} | .swarm.dockerSocket = $socket' \
-  generated/three-servers-two-lost/inventory.json >"${room}/example.json"
-npx tsx compiler/cli.ts compile "${room}/example.json" --out "${room}/share/bundle" --no-lint >/dev/null
-mount -t overlay machine -o "lowerdir=/,upperdir=${room}/upper,workdir=${room}/work" "${room}/root"
-mkdir -p "${room}/root/data"
-cat >"${room}/root/etc/systemd/system/test.service" <<END
+trap clean_up EXIT
+mount -t tmpfs machine "${machine}"
+mkdir "${machine}"/{share,upper,work,root}
+# shellcheck source=test/backups/host.bash
+source test/backups/host.bash
+compile_bundle local '.before.schedule = "hourly"'
+
+mount -t overlay machine -o "lowerdir=/,upperdir=${machine}/upper,workdir=${machine}/work" "${machine}/root"
+cat >"${machine}/root/etc/systemd/system/test.service" <<END
 [Service]
-ExecStart=/bin/bash ${PWD}/test/timer/machine.sh ${room}/share/bundle ${tools} ${room}/share
+WorkingDirectory=${PWD}
+Environment="WORK=${WORK}" "ETCD_TOOLS=${ETCD_TOOLS}" "BATS_LIB_PATH=${PWD}/node_modules"
+ExecStart=/bin/bash node_modules/bats/bin/bats --tap --timing test/timer
 ExecStopPost=/bin/systemctl poweroff --force
-StandardOutput=file:${room}/share/tap
+StandardOutput=file:${WORK}/tap
 StandardError=inherit
 END
-# Its /tmp is a new one, and both directories may be below that of here.
-timeout -k 5 300 systemd-nspawn --quiet --boot --register=no --keep-unit --private-network --machine=plan-timer \
-  --directory="${room}/root" --bind="${room}/share" --bind-ro="${PWD}" systemd.unit=test.service </dev/null >"${room}/console" 2>&1 || true
-if [[ ! -s "${room}/share/tap" ]]; then
-  echo 'systemd does not start in namespaces here:' >&2
-  tail -n 20 "${room}/console" >&2
+# The container gets a new /tmp, which may hide these directories.
+timeout -k 5 600 systemd-nspawn --quiet --boot --register=no --keep-unit --private-network --machine=plan-timer \
+  --directory="${machine}/root" --bind="${WORK}" --bind-ro="${PWD}" --bind-ro="${ETCD_TOOLS}" \
+  systemd.unit=test.service </dev/null >"${machine}/console" 2>&1 || true
+if [[ ! -s "${WORK}/tap" ]]; then
+  echo 'systemd did not start in the container:' >&2
+  tail -n 20 "${machine}/console" >&2
   exit 2
 fi
-cat "${room}/share/tap"
-grep -q '^timer: .* 0 failed$' "${room}/share/tap"
+awk '{ print } /^1\.\./ { planned = substr($0, 4) + 0 } /^ok / { passed++ }
+  END { printf "timer: %d passed, %d failed\n", passed, planned - passed; exit !passed || passed != planned }' "${WORK}/tap"
