@@ -178,7 +178,7 @@ export async function handOverToken(
   to: string,
   role: 'manager' | 'worker',
 ): Promise<void> {
-  const argv = ['docker', 'swarm', 'join-token', '--quiet', role];
+  const argv = ['docker', 'swarm', 'join-token', role];
   const { stdout } = await run(hostOf(cluster, from).machine, argv);
   const file = join(rootOf(hostOf(cluster, to).machine), tokenFile);
   await writeFile(file, stdout, { mode: 0o600 });
