@@ -84,7 +84,7 @@ export interface ScriptSummary {
 
 export function summarizeScript(script: string): ScriptSummary {
   const text = getGeneratedSection(script);
-  const [, title = ''] = /^# \S+: (.*?)(?: \((?:guide,|phases?) [^)]*\))?$/mu.exec(text) ?? [];
+  const [, title = ''] = /^# \S+: (.*?)(?: \((?:guide,|phases?|steps?) [^)]*\))?$/mu.exec(text) ?? [];
   const [, lasting = ''] = /^# Cannot be undone: (.*)$/mu.exec(text) ?? [];
   // Only leading numbers count: the rest of a step's description may contain addresses and paths.
   const steps = text.match(/\bstep ['"](?:[1-8]\.[1-4][a-f]?,? )+/gu) ?? [];
