@@ -16,7 +16,10 @@ export function buildPlan(inventory: Inventory, quorum: Quorum, choice: Recovery
   const { recovery, swarm, hosts } = inventory;
   const chosen = hosts.find(({ id }) => id === choice.host);
   if (chosen === undefined) throw new Error(`no host ${choice.host} to recover on`);
-  const { tools, ...asked } = recovery;
+  const { tools, ...settings } = recovery;
+  const usesSwarm = inventory.orchestrator === 'swarm';
+  const { swarm: _, ...commonDeadlines } = recovery.deadlines;
+  const deadlines = usesSwarm ? recovery.deadlines : commonDeadlines;
   const { verdict, servers, lost, threshold, words } = quorum;
   if (verdict === 'kept') throw new Error('quorum is not lost: there is nothing to plan');
   return withDigest({
@@ -32,12 +35,12 @@ export function buildPlan(inventory: Inventory, quorum: Quorum, choice: Recovery
       systemd: inventory.systemd,
       stack: swarm.stack,
       stackFile: swarm.stackFile,
-      dockerSocket: swarm.dockerSocket,
+      ...(usesSwarm ? { dockerSocket: swarm.dockerSocket } : {}),
       api: inventory.api,
       before: inventory.before,
       hosts,
     },
-    recovery: { ...asked, ...choice, toolsDirectory: tools.directory },
+    recovery: { ...settings, ...choice, deadlines, toolsDirectory: tools.directory },
     quorum: { verdict, servers, lost, threshold, words },
     scripts: planScripts(inventory, chosen),
   });

@@ -68,8 +68,8 @@ const clusterObject = z.strictObject({
   systemd: systemdObject.unwrap(),
   stack: word,
   stackFile: swarmObject.unwrap().shape.stackFile.unwrap(),
-  /** Docker's socket on every host. */
-  dockerSocket: absolutePath,
+  /** Docker's socket on every host. Swarm only. */
+  dockerSocket: absolutePath.optional(),
   api: apiObject.unwrap(),
   /** Plans of earlier releases have none, and get the defaults. */
   before: beforeObject,
@@ -103,7 +103,7 @@ const planRecovery = z.strictObject({
   /** Seconds. */
   deadlines: z.strictObject({
     stop: deadlines.stop.unwrap(),
-    swarm: deadlines.swarm.unwrap(),
+    swarm: deadlines.swarm.unwrap().optional(),
     etcd: deadlines.etcd.unwrap(),
     api: deadlines.api.unwrap(),
     fresh: deadlines.fresh.unwrap(),

@@ -37,8 +37,10 @@ require_setting() {
 # Succeeds if this host's backup has a configuration, and this machine has none or only the package's default.
 is_config_from_backup() {
   local saved="${CREDENTIALS_DIR:-${DATA_DIR}}/files${CONFIG_FILE}"
-  if [[ ! -s "${saved}" ]] || cmp -s -- "${saved}" "${CONFIG_FILE}"; then return 1; fi
-  [[ ! -s "${CONFIG_FILE}" ]] || jq -e 'keys == ["data_dir", "orchestrator"]' "${CONFIG_FILE}" >/dev/null 2>&1
+  if [[ ! -s "${saved}" ]]; then return 1; fi
+  if [[ ! -s "${CONFIG_FILE}" ]]; then return 0; fi
+  if [[ "$(<"${saved}")" == "$(<"${CONFIG_FILE}")" ]]; then return 1; fi
+  jq -e 'keys == ["data_dir", "orchestrator"]' "${CONFIG_FILE}" >/dev/null 2>&1
 }
 
 install_config() {

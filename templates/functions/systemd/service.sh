@@ -88,7 +88,7 @@ stop_service_for_rollback() { stop_service; }
 # systemd cannot stop a service on another host, so a silent survivor is never this recovery's doing.
 probe_remote_hold() { echo silent; }
 
-# The mark tells this host's backup timers that a recovery is in progress.
+# The mark shows an operator who logs in here that a recovery is in progress.
 set_recovery_mark() { run write_file plan-recovery/in-progress <<<"${RUN_DIR##*/}"; }
 
 clear_recovery_mark() { run rm -f -- plan-recovery/in-progress; }

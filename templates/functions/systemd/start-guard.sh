@@ -17,9 +17,11 @@ remove_start_guard() {
 
 # Succeeds if the installed guard is the one from this bundle.
 has_start_guard() {
-  local path
+  local path installed expected
   path=$(get_drop_in_path plan-start-guard)
-  get_start_guard_script | cmp -s -- - "${path}.sh" && get_start_guard_drop_in | cmp -s -- - "${path}.conf"
+  installed=$(cat -- "${path}.sh" "${path}.conf" 2>/dev/null) || return
+  expected=$(get_start_guard_script && get_start_guard_drop_in)
+  [[ "${installed}" == "${expected}" ]]
 }
 
 # systemd retries a failed ExecStartPre, but not a failed ExecCondition.

@@ -1,0 +1,52 @@
+// Properties of a whole bundle for the systemd orchestrator.
+
+import { expect, test } from 'vitest';
+import { emitBundle } from '../../../compiler/bundle/bundle.ts';
+import { loadTemplates } from '../../../compiler/emit/templates.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { readPlan } from '../../../compiler/plan/read.ts';
+
+/** Three servers and two client hosts, in the given states. */
+function compile(states: readonly string[], recovery: object = {}) {
+  const hosts = [1, 2, 3, 4, 5].map((n) => ({
+    id: `host-${n}`,
+    addresses: [`fd00::${n}`],
+    mode: n <= 3 ? 'server' : 'client',
+    state: states[n - 1],
+  }));
+  const text = JSON.stringify({ cluster: 'acme', orchestrator: 'systemd', hosts, recovery });
+  const parsed = parseInventory(text, 'inventory.json');
+  if (!parsed.ok) throw new Error(JSON.stringify(parsed.diagnostics));
+  return [...emitBundle(buildPlans(parsed.inventory), text, loadTemplates())];
+}
+
+const twoLost = ['alive', 'returning', 'replaced', 'alive', 'gone'];
+const snapshot = { source: 'saved', path: '/root/snapshot.db' };
+
+test.each([
+  ['before an incident', [], {}],
+  ['with the procedure of the guide', twoLost, { rejoin: 'guide', restart: 'all-at-once' }],
+  ['after a total loss', Array(5).fill('replaced'), { host: 'host-1', snapshot }],
+])('no file mentions Docker or Swarm %s', (_, states, recovery) => {
+  const files = compile(states, recovery);
+  const mentions = files.flatMap(({ path, text }) =>
+    [path, ...text.split('\n')]
+      .filter((line) => /docker|swarm|container|stack file/iu.test(line))
+      .map((line) => `${path}: ${line.trim()}`),
+  );
+  expect(files.length).toBeGreaterThan(20);
+  expect(mentions).toEqual([]);
+});
+
+test('the plan reads back, and restarts client hosts before a removal can wait for them', () => {
+  const text = compile(twoLost).find(({ path }) => path === 'plan.json')?.text ?? '';
+  const read = readPlan(text, 'plan.json');
+  if (!read.ok) throw new Error(JSON.stringify(read.diagnostics));
+  const expected = read.plan.scripts.filter(({ when }) => when === 'always');
+  expect(expected.slice(4, 7).map(({ path }) => path)).toEqual([
+    '05-reattach-on-host-2.sh',
+    '06-restart-on-host-4.sh',
+    '07-remove-host-3-on-host-1.sh',
+  ]);
+});
