@@ -134,7 +134,7 @@ describe('what the plan says about itself', () => {
       swarm: { stackFile: '/root/s.yaml' },
     };
     const window = (world: World) =>
-      scriptTexts(planOf(world)).get('03-rewrite-on-s-1.sh')?.includes('end all old logins');
+      scriptTexts(planOf(world)).get('03-rewrite-on-s-1.sh')?.includes('--auth-token');
     expect(window(lost)).toBe(false);
     expect(window({ ...lost, clients: ['alive'] })).toBe(true);
     expect(window({ servers: ['alive', 'returning', 'gone'] })).toBe(true);
