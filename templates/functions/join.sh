@@ -42,8 +42,8 @@ join_cluster() {
     --data-binary "@${SCRATCH}/join-token" "${api_url}/v1/cluster/join" || true
   http_status=$(tail -n 1 -- "${SCRATCH}/output")
   if [[ "${http_status}" != 204 ]]; then
-    die 78 "the join failed: $(<"${SCRATCH}/output")" \
-      "run this script again. If a member or peer URL already exists, ${REJOIN_ADVICE}"
+    die 75 "the join failed: $(<"${SCRATCH}/output")" \
+      "make sure that every voting member is up, and run this script again. If a member or peer URL already exists, ${REJOIN_ADVICE}"
   fi
 }
 
