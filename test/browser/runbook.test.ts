@@ -175,6 +175,19 @@ describe.each(names)('%s', (name) => {
   });
 });
 
+test.each([
+  { width: 1280, height: 640 },
+  { width: 390, height: 844 },
+])('the first screen at $width x $height has the warning and both commands', async (viewport) => {
+  await inPage(three, { viewport }, async (page) => {
+    for (const text of ['Avoid split brain.', 'bash triage.sh', 'bash recover.sh']) {
+      const element = page.getByText(text, { exact: true }).first();
+      const bottom = await element.evaluate((node) => node.getBoundingClientRect().bottom);
+      expect(bottom, text).toBeLessThan(viewport.height);
+    }
+  });
+});
+
 test('the keyboard reaches everything, in order, and shows where it is', async () => {
   await inPage(three, {}, async (page) => {
     const stops = await page.evaluate(reachable);
@@ -192,7 +205,7 @@ test('the first key leads to the scripts, and the space bar ticks', async () => 
   await inPage(three, {}, async (page) => {
     await page.keyboard.press('Tab');
     await page.keyboard.press('Enter');
-    expect(new URL(page.url()).hash).toBe('#the-scripts');
+    expect(new URL(page.url()).hash).toBe('#recovery-steps');
     for (let stops = 0; stops < 3; stops += 1) await page.keyboard.press('Tab');
     await page.keyboard.press('Space');
     const box = page.getByRole('checkbox', { name: /^01-prepare-on-host-1/u });
@@ -206,14 +219,14 @@ test('a screen reader hears every heading, box, field, drawing and table by its 
     tree = await page.locator('body').ariaSnapshot();
   });
   const wanted = [
-    'heading "Runbook: recovery of cluster acme on host-1" [level=1]',
+    'heading "Runbook: recover cluster acme on host-1" [level=1]',
     'navigation "Contents"',
-    'heading "Log-in 2: host-2 (192.168.104.2)" [level=3]',
+    'heading "Step 2: on host-2 (192.168.104.2)" [level=3]',
     'checkbox "05-reattach-on-host-2.sh: ',
     'textbox "Initials:"',
     'textbox "Time:"',
     'figure "During Votes: 1. Needed: 2. No leader."',
-    'rowheader "2 or more of the 3 server hosts are up"',
+    'rowheader "At least 2 of 3 servers can run with their data"',
   ];
   expect(wanted.filter((line) => !tree.includes(line))).toEqual([]);
 });
@@ -223,7 +236,7 @@ test('paper has boxes, lines to write on, and no contents', async () => {
     await page.emulateMedia({ media: 'print', colorScheme: 'dark' });
     const count = (selector: string) => page.evaluate(shown, selector);
     expect(await count('nav')).toBe(0);
-    expect(await count('input[type="checkbox"]')).toBe(7 + 2);
+    expect(await count('input[type="checkbox"]')).toBe(7 + 2 + 4);
     expect(await count('input[type="text"]')).toBe(4 * 2 + 1);
     const colours = await page.evaluate(() => {
       const { color, backgroundColor } = getComputedStyle(document.body);
@@ -247,7 +260,7 @@ test('markup in values stays text', async () => {
   await inPage('hostile', {}, async (page) => {
     expect(await page.title()).toMatch(/^Runbook: /u);
     expect(await page.locator('script, img').count()).toBe(0);
-    expect(await page.locator('blockquote').first().textContent()).toContain(evil);
+    expect(await page.locator('blockquote').nth(1).textContent()).toContain(evil);
     expect(await page.getByText(evil).count()).toBeGreaterThan(3);
   });
 });

@@ -1,68 +1,61 @@
-// The runbook's view -> who votes before, during and after the recovery. Signs and words say everything;
-// colour says nothing.
+// Shows which hosts vote before, during and after the recovery. Symbols and labels carry all of the
+// meaning, so the diagrams work without colour.
 
 import type { RunbookView } from './runbook.ts';
 
 type HostView = RunbookView['hosts'][number];
 
-interface Shown {
-  readonly sign: 'votes' | 'idle' | 'down' | 'client';
-  readonly words: string;
+interface Appearance {
+  readonly symbol: 'votes' | 'idle' | 'down' | 'client';
+  readonly label: string;
 }
 
-/** So many hosts of one mode are shown one by one; more are counted. */
-const single = { server: 9, client: 3 };
+/** Beyond this many hosts of one mode, those with the same label share a box. */
+const maxBoxes = { server: 9, client: 3 };
 
-/** The three pictures. */
-export function buildQuorumDiagrams({
-  hosts,
-  recovery,
-  votes: { all, needed, alive },
-}: RunbookView) {
-  const voters = hosts.filter(({ mode, back }) => mode === 'server' && back);
-  const enough = Math.floor(voters.length / 2) + 1;
+export function buildQuorumDiagrams({ hosts, recovery, votes }: RunbookView) {
+  const voters = hosts.filter(({ mode, remains }) => mode === 'server' && remains);
+  const quorum = Math.floor(voters.length / 2) + 1;
   const isCertain = voters.every(({ state }) => state !== 'lost' && state !== 'not declared');
   return [
     {
       title: 'Before',
-      words: `Votes: ${all}. Needed: ${needed}.`,
-      hosts: alike(hosts, ({ mode }) =>
-        mode === 'server' ? { sign: 'votes', words: 'votes' } : { sign: 'client', words: 'client' },
-      ),
+      caption: `Votes: ${votes.all}. Needed: ${votes.needed}.`,
+      hosts: buildBoxes(hosts, ({ mode }) => {
+        const symbol = mode === 'server' ? 'votes' : 'client';
+        return { symbol, label: symbol };
+      }),
     },
     {
       title: 'During',
-      words: `Votes: ${alive}. Needed: ${needed}. No leader.`,
-      hosts: alike(hosts, ({ id, mode, state }) => ({
-        sign: state !== 'alive' && id !== recovery ? 'down' : mode === 'client' ? 'client' : 'idle',
-        words: id === recovery ? 'the recovery starts here' : state,
-      })),
+      caption: `Votes: ${votes.alive}. Needed: ${votes.needed}. No leader.`,
+      hosts: buildBoxes(hosts, ({ id, mode, state }) => {
+        if (id === recovery) return { symbol: 'idle', label: 'the recovery starts here' };
+        if (state !== 'alive') return { symbol: 'down', label: state };
+        return { symbol: mode === 'client' ? 'client' : 'idle', label: state };
+      }),
     },
     {
       title: 'After',
-      words: `Votes: ${isCertain ? '' : 'up to '}${voters.length}. Needed: ${enough}.`,
-      hosts: alike(hosts, ({ mode, way, back }) => ({
-        sign: !back ? 'down' : mode === 'client' ? 'client' : 'votes',
-        words: way,
-      })),
+      caption: `Votes: ${isCertain ? '' : 'up to '}${voters.length}. Needed: ${quorum}.`,
+      hosts: buildBoxes(hosts, ({ mode, outcome, remains }) => {
+        if (!remains) return { symbol: 'down', label: outcome };
+        return { symbol: mode === 'client' ? 'client' : 'votes', label: outcome };
+      }),
     },
   ];
 }
 
-/** The hosts one by one; if there are many, those alike as one. */
-function alike(hosts: readonly HostView[], show: (host: HostView) => Shown) {
+function buildBoxes(hosts: readonly HostView[], getAppearance: (host: HostView) => Appearance) {
   return (['server', 'client'] as const).flatMap((mode) => {
-    const all = hosts
+    const boxes = hosts
       .filter((host) => host.mode === mode)
-      .map((host) => ({ name: host.id, ...show(host) }));
-    if (all.length <= single[mode]) return all;
-    const counts = new Map<string, number>();
-    for (const { words } of all) counts.set(words, (counts.get(words) ?? 0) + 1);
-    return [...counts].flatMap(([words, count]) =>
-      all
-        .filter((each) => each.words === words)
-        .slice(0, 1)
-        .map((each) => (count === 1 ? each : { ...each, name: `${count} ${mode} hosts` })),
-    );
+      .map((host) => ({ name: host.id, ...getAppearance(host) }));
+    if (boxes.length <= maxBoxes[mode]) return boxes;
+    return [...new Set(boxes.map(({ label }) => label))].flatMap((label) => {
+      const group = boxes.filter((box) => box.label === label);
+      if (group.length === 1) return group;
+      return group.slice(0, 1).map((box) => ({ ...box, name: `${group.length} ${mode} hosts` }));
+    });
   });
 }

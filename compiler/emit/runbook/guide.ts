@@ -1,4 +1,4 @@
-// Plan -> the sections of the guide, each with the scripts that carry it out, or why there is none.
+// Maps each step of pgEdge's Total Quorum Loss Recovery Guide to the scripts that perform it.
 
 import type { Plan, Script } from '../../plan/ir.ts';
 import { summarizeScript } from '../parts.ts';
@@ -15,9 +15,9 @@ export interface GuideRow {
 }
 
 const disk = 'the recovery host is a new machine without old data';
-const removal = 'every host of this plan comes back with its own record';
-const join = 'no server host of this plan joins as a new one';
-const client = 'no client host of this plan joins as a new one';
+const removal = 'every host keeps its host entry';
+const join = 'no server joins as a new host';
+const client = 'no client joins as a new host';
 
 /** The sections, in the order of the guide, with the reason if a plan has no script for one. */
 const sections: readonly (readonly [guide: string, title: string, because: string])[] = [
@@ -28,7 +28,7 @@ const sections: readonly (readonly [guide: string, title: string, because: strin
   ['2.2', 'Back up existing etcd data', disk],
   ['2.3', 'Restore the snapshot', ''],
   ['2.4', 'Fix ownership', disk],
-  ['3.1', 'Kill any running etcd', 'the scripts hold the lock of the database, so none can run'],
+  ['3.1', 'Kill any running etcd', 'the scripts hold the database lock, so none can run'],
   [
     '3.2',
     'Run etcd with --force-new-cluster',
@@ -37,7 +37,7 @@ const sections: readonly (readonly [guide: string, title: string, because: strin
   ['3.3', 'Fix ownership again', 'no other user has written to the restored data'],
   ['4.1', 'Start the Control Plane service', ''],
   ['4.2', 'Verify the API', ''],
-  ['4.3', 'Verify etcd health', 'an API that serves the cluster has an etcd that is healthy'],
+  ['4.3', 'Verify etcd health', ''],
   ['4.4', 'Check the etcd members', ''],
   ['5.1', 'Calculate the quorum threshold', removal],
   ['5.2', 'Remove lost hosts one at a time', removal],
@@ -47,7 +47,7 @@ const sections: readonly (readonly [guide: string, title: string, because: strin
   ['6.1d', 'Get the join token', join],
   ['6.1e', 'Join it', join],
   ['6.1f', 'Verify the quorum', join],
-  ['6.2', 'Rejoin the remaining server hosts', 'each has a script of its own, as in 6.1'],
+  ['6.2', 'Rejoin the remaining server hosts', 'each has its own script, as in 6.1'],
   ['7.1a', 'Stop the lost client host', client],
   ['7.1b', 'Clear its credentials', client],
   ['7.1c', 'Start it', client],
@@ -62,7 +62,7 @@ const sections: readonly (readonly [guide: string, title: string, because: strin
 /** All sections in the order of the guide. */
 export function buildGuideRows(plan: Plan, templates: Templates): readonly GuideRow[] {
   const emitScript = createScriptEmitter(plan, templates);
-  const pages = plan.scripts.map((script) => {
+  const summaries = plan.scripts.map((script) => {
     const { path, when, host } = script;
     return {
       sections: summarizeScript(emitScript(script).text).sections,
@@ -70,7 +70,7 @@ export function buildGuideRows(plan: Plan, templates: Templates): readonly Guide
     };
   });
   return sections.map(([guide, title, because]) => {
-    const scripts = pages.filter((page) => page.sections.includes(guide));
+    const scripts = summaries.filter((summary) => summary.sections.includes(guide));
     return {
       guide,
       title,

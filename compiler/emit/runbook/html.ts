@@ -1,4 +1,4 @@
-// The runbook's view -> RUNBOOK.html: one file for a browser and for paper, without scripts.
+// Renders RUNBOOK.html: one self-contained file for screen and paper, without JavaScript.
 
 import { createHash } from 'node:crypto';
 import { renderHtml } from '../render.ts';
@@ -6,24 +6,23 @@ import type { Templates } from '../templates.ts';
 import { buildQuorumDiagrams } from './diagrams.ts';
 import type { RunbookView } from './runbook.ts';
 
-/** The runbook as a page. The same view gives the same bytes. */
 export function emitRunbookHtml(view: RunbookView, templates: Templates): string {
   const { intro, rest, sections } = templates.runbookHtml;
-  const style = `${templates.runbookStyle}${paperStyle(view.plan)}`;
+  const style = `${templates.runbookStyle}${buildFooterStyle(view.plan)}`;
   return renderHtml(templates.runbookPage, {
     ...view,
     style,
-    // Nothing but this style: if markup ever came in, a browser would not run or load it.
+    // Allows only this style sheet, so that injected markup could not run or load anything.
     policy: `default-src 'none'; style-src 'sha256-${createHash('sha256').update(style).digest('base64')}'; base-uri 'none'; form-action 'none'`,
     sections,
-    pictures: buildQuorumDiagrams(view),
+    diagrams: buildQuorumDiagrams(view),
     intro: { html: renderHtml(intro, view) },
     rest: { html: renderHtml(rest, view) },
   });
 }
 
-/** The name of the plan on every page of paper: pages of two bundles must not be mixed up. */
-function paperStyle(plan: string): string {
+/** Prints the plan name on every page, so that printouts of two bundles cannot be mixed up. */
+function buildFooterStyle(plan: string): string {
   const literal = plan.replace(
     /[^A-Za-z0-9-]/gu,
     (letter) => `\\${letter.codePointAt(0)?.toString(16)} `,

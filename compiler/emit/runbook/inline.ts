@@ -1,9 +1,9 @@
-// A sentence of a view -> its text in Markdown or in HTML. So one view serves both runbooks.
+// Inline text that renders as Markdown or as HTML, so that one view serves both runbooks.
 
 /** Plain text, or a literal that a person types or compares. */
 type Span = string | { readonly code: string };
 
-/** A sentence in spans. Values of the inventory are spans of their own: none is read as markup. */
+/** A sentence. Its spans are always escaped, so inventory values never become markup. */
 export type Inline = readonly Span[];
 
 /** A literal, such as a path or a command. */
@@ -11,7 +11,7 @@ export function code(text: string): Span {
   return { code: text };
 }
 
-/** Words with spans: sentence`the snapshot ${code(path)}`. */
+/** Builds a sentence: sentence`the snapshot ${code(path)}`. */
 export function sentence(
   texts: TemplateStringsArray,
   ...values: readonly (Span | Inline)[]
@@ -19,24 +19,31 @@ export function sentence(
   return texts.flatMap((text, index) => [text, ...[values[index] ?? []].flat()]);
 }
 
-/** Spans with a text between each two. */
-export function joinSpans(spans: readonly Span[], between: string): Inline {
-  return spans.flatMap((span, index) => (index === 0 ? [span] : [between, span]));
+export function joinSpans(spans: readonly Span[], separator: string): Inline {
+  return spans.flatMap((span, index) => (index === 0 ? [span] : [separator, span]));
 }
 
-/** The sentence in Markdown. */
-export function toMarkdown(words: Inline): string {
-  return words
-    .map((span) => {
-      if (typeof span === 'string') return span;
-      return span.code.includes('`') ? `\`\` ${span.code} \`\`` : `\`${span.code}\``;
-    })
-    .join('');
+/** In a table cell, a code span must not contain a pipe. */
+export function toMarkdown(spans: Inline): string {
+  return spans
+    .map((span) => (typeof span === 'string' ? escapeMarkdown(span) : toCodeSpan(span.code)))
+    .join('')
+    .replace(/^\s+/u, (indent) => '&nbsp;'.repeat(indent.length))
+    .replace(/^[#+=-]|(?<=^\d+)[.)](?!\S)/u, '\\$&'); // would start a heading or a list
 }
 
-/** The sentence in HTML. */
-export function toHtml(words: Inline): string {
-  return words
+function escapeMarkdown(text: string): string {
+  return text.replace(/[\\`*_[\]<>|&~$]/gu, '\\$&');
+}
+
+function toCodeSpan(text: string): string {
+  const longestRun = Math.max(0, ...(text.match(/`+/gu) ?? []).map((run) => run.length));
+  const fence = '`'.repeat(longestRun + 1);
+  return longestRun === 0 ? `${fence}${text}${fence}` : `${fence} ${text} ${fence}`;
+}
+
+export function toHtml(spans: Inline): string {
+  return spans
     .map((span) =>
       typeof span === 'string' ? escapeHtml(span) : `<code>${escapeHtml(span.code)}</code>`,
     )
@@ -51,7 +58,7 @@ const entities: Readonly<Record<string, string>> = {
   "'": '&#39;',
 };
 
-/** Text as HTML shows it, in elements and in quoted attributes. */
+/** Escapes text for element content and quoted attributes. */
 export function escapeHtml(text: string): string {
   return text.replace(/[&<>"']/gu, (found) => entities[found] ?? found);
 }

@@ -29,6 +29,7 @@ test.each<readonly [string, string, string]>([
     'Now. Time: `____`',
     '<p>Now. <label>Time: <input type="text" size="4" autocomplete="off"></label></p>\n',
   ],
+  ['a link to a section', '[a b](#c-d)', '<p><a href="#c-d">a b</a></p>\n'],
   ['a heading', '### On {{host}}', '<h3>On {{host}}</h3>\n'],
   ['a list', '- one\n- two', '<ul>\n<li>one</li>\n<li>two</li>\n</ul>\n'],
   [

@@ -41,15 +41,15 @@ test('the same plan gives the same bytes', () => {
   expect(pageOf(planOf(mixed))).toBe(pageOf(planOf(mixed)));
 });
 
-test('every script of the expected way has its box, in order, and every log-in initials and time', () => {
+test('every planned script has its box, in order, and every step initials and time', () => {
   const html = pageOf(planOf(mixed));
   const way = planOf(mixed).scripts.filter(({ when }) => when === 'always');
   const boxes = [...html.matchAll(/<input type="checkbox"> <span><code>(.+?)<\/code>/gu)];
   expect(boxes.map(([, path]) => path)).toEqual(way.map(({ path }) => path));
-  const logIns = html.match(/<h3>Log-in /gu)?.length ?? 0;
-  expect(logIns).toBeGreaterThan(3);
-  expect(html.match(/<label>Initials: <input type="text"/gu)).toHaveLength(logIns);
-  expect(html.match(/<label>Time: <input type="text"/gu)).toHaveLength(logIns);
+  const steps = html.match(/<h3>Step /gu)?.length ?? 0;
+  expect(steps).toBeGreaterThan(3);
+  expect(html.match(/<label>Initials: <input type="text"/gu)).toHaveLength(steps);
+  expect(html.match(/<label>Time: <input type="text"/gu)).toHaveLength(steps);
 });
 
 test('every section of RUNBOOK.md is in the page and in its contents', () => {
@@ -151,8 +151,8 @@ test('a style cannot end its element', () => {
   expect(() => renderHtml('{{css a}}', { a: '</style>' })).toThrow(/style/u);
 });
 
-/** The pictures in words: what stands below each title. */
-function picturesOf(world: World): readonly (readonly string[])[] {
+/** The diagrams in words: what stands below each title. */
+function readDiagrams(world: World): readonly (readonly string[])[] {
   const figures = pageOf(planOf(world)).split('<figure>').slice(1);
   return figures.map((figure) =>
     textOf(figure.slice(0, figure.indexOf('</figure>')))
@@ -161,8 +161,8 @@ function picturesOf(world: World): readonly (readonly string[])[] {
   );
 }
 
-test('the pictures say who votes before, during and after', () => {
-  expect(picturesOf({ servers: ['alive', 'returning', 'gone'], clients: ['alive'] })).toEqual([
+test('the diagrams say who votes before, during and after', () => {
+  expect(readDiagrams({ servers: ['alive', 'returning', 'gone'], clients: ['alive'] })).toEqual([
     ['Before Votes: 3. Needed: 2.', 's-1 votes', 's-2 votes', 's-3 votes', 'c-1 client'],
     [
       'During Votes: 1. Needed: 2. No leader.',
@@ -170,16 +170,16 @@ test('the pictures say who votes before, during and after', () => {
     ],
     [
       'After Votes: 2. Needed: 2.',
-      ...['s-1 recovery host', 's-2 brought back', 's-3 removed', 'c-1 checked, left alone'],
+      ...['s-1 recovery host', 's-2 reattached', 's-3 removed', 'c-1 left running'],
     ],
   ]);
 });
 
 test('many hosts are counted', () => {
-  const [, , after] = picturesOf({
+  const [, , after] = readDiagrams({
     servers: ['alive', 'returning', 'lost'],
     clients: Array.from({ length: 250 }, (_, n) => (n % 5 === 0 ? 'replaced' : 'alive')),
   });
-  expect(after).toContain('200 client hosts checked, left alone');
+  expect(after).toContain('200 client hosts left running');
   expect(after).toHaveLength(6);
 });

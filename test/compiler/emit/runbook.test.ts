@@ -4,9 +4,12 @@ import {
   emitChoice,
   emitRunbook,
 } from '../../../compiler/emit/runbook/runbook.ts';
+import { emitRecover } from '../../../compiler/emit/scripts/recover.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
+import { emitTriage } from '../../../compiler/emit/triage.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { inventoryOf, pagesOf, planOf, type World } from '../world.ts';
+import type { Plan } from '../../../compiler/plan/ir.ts';
+import { inventoryOf, pagesOf, planOf, scriptTexts, type World } from '../world.ts';
 
 const templates = loadTemplates();
 const mixed: World = {
@@ -15,36 +18,81 @@ const mixed: World = {
 };
 
 function runbook(world: World): string {
-  const plan = planOf(world);
+  return renderRunbook(planOf(world));
+}
+
+function renderRunbook(plan: Plan): string {
   return emitRunbook(buildRunbookView(plan, pagesOf(plan)), templates);
 }
 
-test('three servers need no more than 120 lines', () => {
-  const text = runbook({ servers: ['alive', 'returning', 'returning'] });
-  expect(text.split('\n').length - 1).toBeLessThanOrEqual(120);
+test('the warning and the two commands come first, in the runbook and the README', () => {
+  const readme = emitChoice(buildPlans(inventoryOf({ servers: ['-', '-', '-'] })), templates);
+  for (const text of [runbook(mixed), readme]) {
+    const firstScreen = text.split('\n').slice(0, 20).join('\n');
+    expect(firstScreen).toMatch(/split brain.*^bash triage\.sh$.*^bash recover\.sh$/msu);
+  }
 });
 
-test('every script of the expected way has its box, in order, below its host', () => {
+test.each([
+  ['Log in as <admin>; <!-- old', String.raw`Log in as \<admin\>; \<!-- old`],
+  ['rack A | *new* [disk](x) &amp;', String.raw`rack A \| \*new\* \[disk\](x) \&amp;`],
+  ['# 1', String.raw`\# 1`],
+  ['1. call', String.raw`1\. call`],
+])('inventory text stays text: %s', (notes, escaped) => {
+  const base = planOf(mixed);
+  const plan = { ...base, cluster: { ...base.cluster, notes } };
+  expect(renderRunbook(plan)).toContain(`\n> ${escaped}\n`);
+  expect(emitChoice([plan], templates)).toContain(`\n> ${escaped}\n`);
+});
+
+test('so do the reason for the recovery host and a path with backticks', () => {
+  const snapshot = { source: 'saved', path: '/a``b' };
+  const text = runbook({ ...mixed, recovery: { host: 's-1', because: 'A | <b>', snapshot } });
+  expect(text).toContain(String.raw`A \| \<b\>`);
+  expect(text).toContain('``` /a``b ```');
+});
+
+test('a systemd bundle explains the start guard and never mentions Docker', () => {
+  const base = planOf({ servers: ['-', '-', '-'] });
+  const plan: Plan = { ...base, cluster: { ...base.cluster, orchestrator: 'systemd' } };
+  const text = renderRunbook(plan);
+  expect(text).toMatch(/network partition.*start guard.*Without the guard/su);
+  const monitoring = emitTriage(plan, templates).map((file) => file.text);
+  const all = [text, emitChoice([plan], templates), ...monitoring].join('\n');
+  expect(all.match(/^.*(?:docker|swarm|container|stack file).*$/gimu)).toBeNull();
+});
+
+test('every option that the runbook names is in the help of a script', () => {
+  const plan = planOf(mixed);
+  const tools = [emitRecover(plan, templates), ...emitTriage(plan, templates)];
+  const scripts = [...scriptTexts(plan).values(), ...tools.map(({ text }) => text)];
+  const help = scripts.map((text) => text.slice(0, text.indexOf('\n\n'))).join('\n');
+  const text = renderRunbook(plan).replace(/^.*(?:--ignore-missing|docker service).*$/gmu, '');
+  expect(text.match(/--[a-z][a-z-]+/gu)?.filter((flag) => !help.includes(flag))).toEqual([]);
+});
+
+test('every planned script has its box, in order, below its host', () => {
   const text = runbook(mixed);
   const way = planOf(mixed).scripts.filter(({ when }) => when === 'always');
   const boxes = [...text.matchAll(/^- \[ \] `(.+?)`: /gmu)].map(([, path]) => path);
   expect(boxes).toEqual(way.map(({ path }) => path));
   expect(text).toMatch(
-    /^### Log-in 2: s-2 \(10\.0\.1\.2\)\n\nPower it on.*\n\n- \[ \] `05-reattach-on-s-2\.sh`: bring s-2 back .*\. 20 s to 1 min\.$/mu,
+    /^### Step 2: on s-2 \(10\.0\.1\.2\)\n\nPower it on.*\n\n- \[ \] `05-reattach-on-s-2\.sh`: .*\. 20 s to 1 min\.$/mu,
   );
 });
 
-test('what nobody can take back is said once, at its script', () => {
+test('irreversible changes are marked at their scripts', () => {
   const text = runbook({ servers: ['alive', 'returning', 'returning'] });
   expect(text.match(/^.*Cannot be undone.*$/gmu)).toEqual([
+    expect.stringContaining('`01-prepare-on-s-1.sh`'),
     expect.stringContaining('`04-start-on-s-1.sh`'),
   ]);
 });
 
 test.each<readonly [string, Readonly<Record<string, unknown>>, RegExp]>([
-  ['rewrite skipped', { rewriteMembership: 'skip' }, /The trial start on loopback is skipped/u],
+  ['rewrite skipped', { rewriteMembership: 'skip' }, /The trial start of etcd is skipped/u],
   ['no token window', { tokenWindow: 0 }, /restart them after phase 4/u],
-  ['no bump', { revisionBump: 'none' }, /Revisions are not raised/u],
+  ['no bump', { revisionBump: 'none' }, /The revision is not bumped/u],
   ['the guide', { rejoin: 'guide' }, /stops its Postgres/u],
   ['all at once', { restart: 'all-at-once' }, /restarts all hosts at once/u],
   ['none', { restart: 'none' }, /restarts nothing/u],
@@ -53,15 +101,13 @@ test.each<readonly [string, Readonly<Record<string, unknown>>, RegExp]>([
   expect(runbook(mixed)).not.toMatch(words);
 });
 
-test('the arithmetic, the fences, the way back and the sums are there', () => {
+test('it covers quorum, fencing, rollback and checksums', () => {
   const text = runbook(mixed);
   expect(text).toContain('N=5, quorum 3; lost 4, alive 1 < 3: lost');
-  expect(text).toContain(
-    '- [ ] s-4 (10.0.1.4) is down: keep it off or disconnected until you run its own script',
-  );
+  expect(text).toContain('- [ ] s-4 (10.0.1.4) is down: keep it off or disconnected');
   expect(text).toContain('run its script in `undo/`');
-  expect(text).toContain('sha256sum --quiet -c SHA256SUMS');
-  expect(text).toContain('run the first script again: `01-prepare-on-s-1.sh`');
+  expect(text).toContain('sha256sum --quiet --ignore-missing -c SHA256SUMS');
+  expect(text).toContain('rerun `01-prepare-on-s-1.sh`');
 });
 
 test('a host that never returns is removed, and joins if it comes later', () => {
@@ -80,14 +126,14 @@ test('prerequisites come with versions and with the files that the inventory nam
       tools: { directory: '/opt/e' },
     },
   });
-  expect(text).toContain('bash 4.4, ');
-  expect(text).toContain('etcdutl of release 3.6, for example in `/opt/e`');
-  expect(text).toContain('- on s-1: the snapshot `/var/a b.db`\n');
+  expect(text).toContain('bash 4.4 or later');
+  expect(text).toContain('etcdutl 3.6 in `/opt/e`');
+  expect(text).toContain('- on the recovery host, the backup `/var/a b.db`\n');
 });
 
 test('before an incident the page names each folder', () => {
   const plans = buildPlans(inventoryOf({ servers: ['-', '-', '-', '-'] }));
   const text = emitChoice(plans, templates);
-  expect(text).toContain('| s-3 | 10.0.1.3 | `s-3/RUNBOOK.md` | `s-3/01-prepare-on-s-3.sh` |');
-  expect(text).toContain('fewer than 3 of the 4 server hosts');
+  expect(text).toContain('| s-3 | 10.0.1.3 | [s-3/RUNBOOK.md](s-3/RUNBOOK.md) |');
+  expect(text).toContain('fewer than 3 of the 4 servers');
 });

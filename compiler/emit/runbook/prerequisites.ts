@@ -1,0 +1,70 @@
+// What an operator must have, and know, before starting a recovery.
+
+import type { Plan } from '../../plan/ir.ts';
+import { code, type Inline, joinSpans, sentence } from './inline.ts';
+
+/** Lists the software and files that hosts need, except for the tools in the bundle. */
+export function listRequirements({ tools = [], cluster, recovery }: Plan): readonly Inline[] {
+  const { api, stackFile, before } = cluster;
+  const bundled = new Set(tools.map(({ name }) => name));
+  const jq = bundled.has('jq') ? '' : 'jq 1.6 or later, ';
+  const age = before.recipients.length > 0 && !bundled.has('age') ? 'age, ' : '';
+  const requirements: Inline[] = [
+    [`bash 4.4 or later, ${jq}${age}curl, openssl, tar and coreutils`],
+    cluster.orchestrator === 'swarm'
+      ? [
+          'Docker Engine 20.10 or later, and the Control Plane and Postgres images or their registry',
+        ]
+      : sentence`the Control Plane package with its ${code('config.json')}, and pgEdge's Postgres, Spock, Patroni and pgBackRest packages`,
+    bundled.has('etcd')
+      ? sentence`the bundle's ${code('tools/')} directory (${[...bundled].join(', ')}), on a file system without noexec`
+      : sentence`etcd, etcdctl and etcdutl 3.6 in ${code(recovery.toolsDirectory ?? '/usr/local/bin')}, from a 3.6 archive at https://github.com/etcd-io/etcd/releases. Distribution packages are usually older, and the Control Plane cannot read data from 3.7`,
+  ];
+  if (api.scheme === 'https') {
+    const files = [api.caCert, api.clientCert, api.clientKey].map(code);
+    requirements.push(sentence`the API's TLS files: ${joinSpans(files, ', ')}`);
+  }
+  if (recovery.snapshot.path !== null) {
+    requirements.push(sentence`on the recovery host, the backup ${code(recovery.snapshot.path)}`);
+  }
+  if (stackFile !== null) {
+    requirements.push(sentence`on the recovery host, the stack file ${code(stackFile)}`);
+  }
+  return requirements;
+}
+
+/** Lists the consequences of the inventory's non-default options. */
+export function listCaveats({ recovery }: Plan) {
+  return [
+    {
+      applies: recovery.rewriteMembership === 'skip',
+      title: 'The trial start of etcd is skipped.',
+      text: 'You will not know whether the restored data starts until phase 4.',
+    },
+    {
+      applies: recovery.tokenWindow === 0,
+      title: 'Old etcd auth tokens are not invalidated.',
+      text: 'Surviving databases and client hosts keep using them and stay read-only: restart them after phase 4.',
+    },
+    {
+      applies: recovery.revisionBump === null,
+      title: 'The revision is not bumped.',
+      text: 'Watchers that have seen a later revision than the snapshot will miss changes: restart them.',
+    },
+    {
+      applies: recovery.rejoin === 'guide',
+      title: 'Every other server is removed and joined again.',
+      text: 'This irreversibly drops its nodes from every database and stops its Postgres. Re-add the nodes afterwards.',
+    },
+    {
+      applies: recovery.restart === 'all-at-once',
+      title: 'Phase 8 restarts all hosts at once.',
+      text: 'The API is down during the restart.',
+    },
+    {
+      applies: recovery.restart === 'none',
+      title: 'Phase 8 restarts nothing.',
+      text: 'Client hosts may keep using the etcd endpoints from before the incident.',
+    },
+  ].filter(({ applies }) => applies);
+}
