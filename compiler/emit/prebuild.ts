@@ -1,27 +1,20 @@
-// Run by `npm run build`: compiles the templates once, so that no start has to.
+// Run by `npm run build`: precompiles the templates, so that the CLI starts faster.
 
 import { writeFileSync } from 'node:fs';
 import { builtFile, precompileTemplates } from './render.ts';
 import { loadTemplates } from './templates.ts';
 
-const { scripts, script, start, recover, triage, watch, alerts, runbook, choice, review, ...rest } =
-  loadTemplates();
-writeFileSync(
-  builtFile,
-  precompileTemplates(
-    [
-      script,
-      start,
-      recover,
-      rest.recoverAny,
-      triage,
-      watch,
-      alerts,
-      runbook,
-      choice,
-      review,
-      ...Object.values(scripts),
-    ],
-    [rest.runbookPage, rest.runbookHtml.intro, rest.runbookHtml.rest],
-  ),
-);
+const templates = loadTemplates();
+const { script, start, recover, recoverAny, triage, watch } = templates;
+const { alerts, runbook, choice, review, runbookPage, runbookHtml } = templates;
+const bash = [
+  script,
+  start,
+  recover,
+  recoverAny,
+  triage,
+  watch,
+  ...Object.values(templates.scripts),
+];
+const html = [runbookPage, runbookHtml.intro, runbookHtml.rest];
+writeFileSync(builtFile, precompileTemplates([...bash, alerts, runbook, choice, review], html));

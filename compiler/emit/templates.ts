@@ -1,27 +1,25 @@
-// What is below `templates/`, and how a value is written in bash.
+// Loads `templates/`, and quotes values for bash.
 
 import { readdirSync, readFileSync } from 'node:fs';
 import type { Role } from '../plan/ir.ts';
 import { packageRoot } from '../util/package-root.ts';
 import { convertTemplateToHtml } from './runbook/markdown.ts';
 
-/** The template files. */
 export type Templates = ReturnType<typeof loadTemplates>;
 
 const folder = new URL('templates/', packageRoot);
 
-/** Reads `templates/`. Throws what the file system throws. */
 export function loadTemplates() {
   const read = (name: string) => readFileSync(new URL(name, folder), 'utf8');
-  const namesIn = (place: string) => readdirSync(new URL(place, folder)).sort();
-  const readBash = (...places: readonly string[]) =>
-    places
-      .flatMap((place) => namesIn(place).map((name) => place + name))
+  const listFiles = (directory: string) => readdirSync(new URL(directory, folder)).sort();
+  const readBash = (...directories: readonly string[]) =>
+    directories
+      .flatMap((directory) => listFiles(directory).map((name) => directory + name))
       .filter((path) => path.endsWith('.sh'))
       .map(read)
       .join('\n');
   const runbook = read('runbook.md.hbs');
-  const scripts = namesIn('scripts/').map((name) => [
+  const scripts = listFiles('scripts/').map((name) => [
     name.replace(/\.sh\.hbs$/u, ''),
     read(`scripts/${name}`),
   ]);
@@ -42,16 +40,19 @@ export function loadTemplates() {
     recoverAny: read('recover-any.sh.hbs'),
     triage: read('triage.sh.hbs'),
     watch: read('watch.sh.hbs'),
-    /** Rules of Prometheus for the metrics of watch.sh. */
+    /** The functions that only triage.sh and watch.sh call. */
+    monitoringLibrary: readBash('triage/', 'watch/'),
     alerts: read('alerts.yml.hbs'),
-    /** The jq program that compares the evidence of triage.sh. */
+    /** The jq programs of triage.sh. */
+    evidence: ['facts', 'verdict', 'findings'].map((name) => read(`triage/${name}.jq`)).join('\n'),
+    report: read('triage/report.jq'),
     compare: read('triage/compare.jq'),
     runbook,
-    /** RUNBOOK.html: the same in HTML, the page around it, and its style. */
+    /** The content, layout and style sheet of RUNBOOK.html. */
     runbookHtml: convertTemplateToHtml(runbook),
     runbookPage: read('runbook.html.hbs'),
     runbookStyle: read('runbook.css'),
-    /** README.md of bundles for before an incident. */
+    /** The README.md of a bundle that is compiled before an incident. */
     choice: read('choice.md.hbs'),
     review: read('review.md.hbs'),
     reviewScript: read('review.sh'),
@@ -59,21 +60,20 @@ export function loadTemplates() {
 }
 
 /**
- * Quotes a value for bash in single quotes, so that bash reads exactly this value, and ShellCheck has
- * nothing to say.
+ * Quotes a value so that bash reads it literally and ShellCheck accepts it.
  * Throws a TypeError if it is not a string, or contains NUL, which bash cannot hold.
  */
 export function sh(value: unknown): string {
   if (typeof value !== 'string') throw new TypeError(`not a string: ${typeof value}`);
   if (value.includes('\0')) throw new TypeError('bash strings cannot contain NUL');
-  const inside = value.replace(awkward, (found) =>
+  const inside = value.replace(needsEscaping, (found) =>
     found === "'" ? "'\\''" : `'"${found.replace(/[\\$`]/gu, '\\$&')}"'`,
   );
   return `'${inside}'`;
 }
 
 // In single quotes, ShellCheck takes $, backticks, typographic quotes and a final backslash for mistakes.
-const awkward = /'|[\\$`\u2018-\u201b]*[$`\u2018-\u201b]|\\+(?='|$)/gu;
+const needsEscaping = /'|[\\$`\u2018-\u201b]*[$`\u2018-\u201b]|\\+(?='|$)/gu;
 
 /** A value as `sh` quotes it. */
 export const quotedValue = /'(?:[^']|'\\''|'"[^"]*"')*'/gu;

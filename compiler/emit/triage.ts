@@ -1,43 +1,55 @@
-// Plan -> triage.sh, and what watches the cluster before an incident. They only look, and depend on the cluster alone
-// and not on the recovery host: they are the same files in every folder of a bundle.
+// Emits triage.sh, watch.sh and the alert rules. They do not depend on the recovery host, so they are
+// identical in every directory of a bundle.
 
 import type { Host } from '../cluster/hosts.ts';
-import { apiTls, apiUrl, clientUrl, peerUrl } from '../plan/addresses.ts';
+import { apiUrl, clientUrl, peerUrl } from '../plan/addresses.ts';
 import type { Plan } from '../plan/ir.ts';
 import { render } from './render.ts';
+import { backupView } from './scripts/backup-view.ts';
 import { renderStandalone } from './scripts/link.ts';
 import type { EmittedFile } from './scripts/script.ts';
-import { createViewBuilder } from './scripts/view.ts';
 import type { Templates } from './templates.ts';
 
-/** triage.sh, before/watch.sh and its alert rules. The same cluster gives the same bytes. */
+/** How old the last backup may be: one daily run may be missed, or two hourly ones. */
+const backupMaxHours = { daily: 48, hourly: 3 };
+
 export function emitTriage(plan: Plan, templates: Templates): readonly EmittedFile[] {
-  const { cluster, recovery } = plan;
-  const [first] = plan.scripts;
-  if (first === undefined) throw new Error('a plan without scripts');
-  const shared = createViewBuilder(plan).viewOf(first);
+  const { name, hosts, api, before, orchestrator, stackFile } = plan.cluster;
   const view = {
-    cluster: cluster.name,
-    inventory: plan.inventory,
-    snapshotFile: recovery.snapshot.path ?? '',
-    start: render(templates.start, shared).trimEnd(),
-    apiTls: apiTls(cluster.api),
-    hosts: cluster.hosts.map(({ id, addresses }) => [id, ...addresses].join(' ')),
-    addresses: cluster.hosts.flatMap((host) =>
-      host.addresses.map((address) => {
-        const at: Host = { ...host, addresses: [address] };
-        const urls = [apiUrl(cluster.api, at), clientUrl(at), peerUrl(at)];
-        return [host.id, host.mode, host.service, address, ...urls, host.dataDirectory].join(' ');
-      }),
-    ),
-    servers: cluster.hosts.filter(({ mode }) => mode === 'server').map(({ id }) => id),
-    compare: templates.compare.trimEnd(),
-    functions: '',
+    cluster: name,
+    systemd: orchestrator === 'systemd',
+    endpoints: hosts.flatMap((host) => listEndpoints(plan, host)),
+    serverIds: plan.quorum.servers,
+    apiFiles: api.scheme === 'https' ? [api.caCert, api.clientCert, api.clientKey] : [],
+    backupMaxHours: backupMaxHours[before.schedule],
+    offHost: backupView(plan).backup.offHost,
+    stackFile: orchestrator === 'swarm' ? (stackFile ?? 'plan-recovery/stack.yaml') : null,
+    programs: [
+      { name: 'EVIDENCE_JQ', text: templates.evidence.trimEnd() },
+      { name: 'REPORT_JQ', text: templates.report.trimEnd() },
+      { name: 'COMPARE_JQ', text: templates.compare.trimEnd() },
+    ],
   };
-  const text = renderStandalone(plan, templates, templates.triage, { view });
+  const constants = {
+    INVENTORY_DIGEST: plan.inventory,
+    PLANNED_BACKUP: plan.recovery.snapshot.path ?? '',
+    DEADLINE_SWARM: '0', // report a Docker error instead of retrying
+  };
+  const library = templates.monitoringLibrary;
+  const renderScript = (template: string) =>
+    renderStandalone(plan, templates, template, { view, constants, library });
   return [
-    { path: 'triage.sh', mode: 0o755, text },
-    { path: 'before/watch.sh', mode: 0o755, text: render(templates.watch, view) },
+    { path: 'triage.sh', mode: 0o755, text: renderScript(templates.triage) },
+    { path: 'before/watch.sh', mode: 0o755, text: renderScript(templates.watch) },
     { path: 'before/alerts.yml', mode: 0o644, text: render(templates.alerts, view) },
   ];
+}
+
+/** One row for each address. The data directory comes last, because it may contain spaces. */
+function listEndpoints({ cluster }: Plan, host: Host): readonly string[] {
+  return host.addresses.map((address) => {
+    const endpoint: Host = { ...host, addresses: [address] };
+    const urls = [apiUrl(cluster.api, endpoint), clientUrl(endpoint), peerUrl(endpoint)];
+    return [host.id, host.mode, host.service, address, ...urls, host.dataDirectory].join(' ');
+  });
 }

@@ -1,21 +1,18 @@
-// Evidence of several hosts -> which one holds the most. The rules are in templates/triage/compare.jq,
-// which triage.sh --compare runs, too.
+// Ranks hosts by their triage evidence. It runs templates/triage/compare.jq, as triage.sh --compare does.
 
 import { loadJq } from 'jq-wasm';
 import * as z from 'zod';
 import { asRecord, tryParseJson } from '../util/objects.ts';
 import { evidenceObject } from './schema.ts';
 
-/** A file of evidence. */
 export interface EvidenceFile {
   readonly file: string;
   readonly text: string;
 }
 
-/** What a comparison is about. */
 export interface ComparisonRequest {
   readonly files: readonly EvidenceFile[];
-  /** Ids of hosts that are left out. */
+  /** Hosts to exclude. */
   readonly without: readonly string[];
   /** Epoch seconds. */
   readonly now: number;
@@ -24,10 +21,10 @@ export interface ComparisonRequest {
 }
 
 const comparisonObject = z.object({
-  /** Null: nothing may be recommended. */
+  /** The recommended recovery host, or null if there are problems. */
   host: z.string().nullable(),
   because: z.string().nullable(),
-  /** If a saved snapshot on that host holds more than any host. */
+  /** Set if a backup on that host has a higher revision than any member. */
   snapshot: z.object({ path: z.string(), revision: z.int() }).nullable(),
   ranking: z.array(
     z.object({
@@ -52,12 +49,12 @@ const comparisonObject = z.object({
   ),
   problems: z.array(z.string()),
   notes: z.array(z.string()),
-  /** All of it for people. */
+  /** The human-readable report. */
   lines: z.array(z.string()),
 });
 export type Comparison = z.output<typeof comparisonObject>;
 
-/** Compares evidence. Throws only for a bug of the program. */
+/** Compares evidence. Throws only if the jq program has a bug. */
 export async function compareEvidence(request: ComparisonRequest): Promise<Comparison> {
   const jq = await loadJq();
   const { stdout, stderr, exitCode } = jq.raw(
@@ -73,12 +70,12 @@ export async function compareEvidence(request: ComparisonRequest): Promise<Compa
   return comparisonObject.parse(JSON.parse(stdout));
 }
 
-/** The input of the program for one file. The value is passed on as it was read. */
+/** Turns a file into an input of the jq program. */
 function readEvidence({ file, text }: EvidenceFile) {
   const evidence = tryParseJson(text);
-  if (evidence === undefined) return { file, problem: 'it is not one JSON object' };
+  if (evidence === undefined) return { file, problem: 'not valid JSON' };
   const read = evidenceObject.safeParse(evidence);
-  // The first problem of the schema is of interest only if it is evidence.
+  // Schema errors would only confuse if the file is not evidence at all.
   if (read.success || asRecord(evidence).format !== 'evidence/1') return { file, evidence };
   const [issue] = read.error.issues;
   return { file, problem: `${issue?.path.join('.')}: ${issue?.message}` };

@@ -1,5 +1,4 @@
-// What triage.sh --json prints, as one zod object. What was not looked at, or gave no answer in time, is
-// left out: it is never written as a no.
+// The output of triage.sh --json. A value that could not be determined is omitted, never false or 0.
 
 import * as z from 'zod';
 import { absolutePath, hostMode, id, line, type ValueOf, word } from '../cluster/hosts.ts';
@@ -12,21 +11,23 @@ const etcdId = line.regex(/^[0-9a-f]{1,16}$/u);
 const count = z.int().min(0);
 
 /**
- * leader, no-leader: it says so. closed: the machine refuses. silent, mute, none: no answer. unasked: its
- * port is open, and there is no certificate to ask with. broken: asking failed here.
+ * leader, no-leader: as the member reports. unsettled: it names a leader but cannot serve reads.
+ * closed: connection refused. silent: unreachable. mute: connected, but no response. none: the probe
+ * did not finish. unasked: no client certificate to query it with. broken: the query failed.
  */
-const etcdWord = z.enum([
+const memberState = z.enum([
   ...(['leader', 'no-leader', 'unsettled', 'unasked', 'broken'] as const),
   ...(['mute', 'closed', 'silent', 'none'] as const),
 ]);
-const portWord = z.enum(['open', 'closed', 'unreachable']);
-/** A status of HTTP, or why there is none. */
-const apiWord = line.regex(/^([1-5]\d\d|refused|timeout|failed)$/u);
+const serviceState = z.enum(['running', 'gone', 'unknown']);
+const portState = z.enum(['open', 'closed', 'unreachable']);
+/** An HTTP status, or why there is none. */
+const apiState = line.regex(/^([1-5]\d\d|refused|timeout|failed)$/u);
 
-/** What an etcd reports of itself. The raft index is the one it has applied. */
-const figures = {
-  etcd: etcdWord.optional(),
-  /** The answer, if it is none of the expected ones. */
+/** What a member reports about itself. raftIndex is its applied index. */
+const memberFields = {
+  etcd: memberState.optional(),
+  /** The error, if the query failed. */
   detail: z.string().optional(),
   clusterId: etcdId.optional(),
   memberId: etcdId.optional(),
@@ -41,25 +42,25 @@ const figures = {
 };
 
 const addressObject = z.strictObject({
-  ...figures,
+  ...memberFields,
   address: word.optional(),
-  apiPort: portWord.optional(),
-  api: apiWord.optional(),
-  peerPort: portWord.optional(),
+  apiPort: portState.optional(),
+  api: apiState.optional(),
+  peerPort: portState.optional(),
 });
 
-/** A host as it was seen from this one: the most significant answer of its addresses. */
+/** A host as seen from this one, by the most informative of its addresses. */
 const hostObject = z.strictObject({
-  ...figures,
+  ...memberFields,
   mode: hostMode,
-  apiPort: portWord.optional(),
-  api: apiWord.optional(),
+  apiPort: portState.optional(),
+  api: apiState.optional(),
   addresses: z.array(addressObject).optional(),
 });
 
 /**
- * What the data of this host hold. state: running (reported by its etcd), copy (read from a copy),
- * stopped (by names and times of files), absent, unread (no answer, or not root), client (has none).
+ * The local etcd data. state: running (reported by etcd), copy (read with --deep), stopped (file
+ * metadata only), absent, unread (no response, or not root), client (client hosts have none).
  */
 const dataObject = z.strictObject({
   state: z.enum(['running', 'copy', 'stopped', 'absent', 'unread', 'client']),
@@ -72,7 +73,7 @@ const dataObject = z.strictObject({
   raftIndex: count.optional(),
   committed: count.optional(),
   raftTerm: count.optional(),
-  /** The log reaches at least so far. */
+  /** A lower bound, from the name of the last WAL file. */
   raftIndexAtLeast: count.optional(),
   snapTerm: count.optional(),
   snapIndex: count.optional(),
@@ -81,9 +82,9 @@ const dataObject = z.strictObject({
   /** Everything below etcd/member. */
   bytes: count.optional(),
   lastWrite: time.optional(),
-  /** The recovery that restored these data. */
+  /** The recovery that restored this data. */
   restoredBy: line.optional(),
-  /** What a salvage of these data loses. */
+  /** What a salvage of this data loses. */
   loss: line.optional(),
   deepSeconds: count.optional(),
 });
@@ -92,13 +93,13 @@ const snapshotObject = z.strictObject({
   path: absolutePath,
   bytes: count.optional(),
   written: time.optional(),
-  kind: z.enum(['saved', 'raw', 'broken']).optional(),
+  kind: z.enum(['saved', 'raw', 'archive', 'encrypted', 'broken']).optional(),
   revision: count.optional(),
   keys: count.optional(),
   /** The storage version of etcd. */
   storage: line.optional(),
   checksum: z.enum(['good', 'bad']).optional(),
-  /** The CA that it belongs to, if that is the one of this host. */
+  /** The fingerprint of its CA. Omitted if that differs from this host's CA. */
   ca: sha256.optional(),
 });
 
@@ -145,7 +146,7 @@ export const evidenceObject = z.strictObject({
   /** RUNNING/WANTED replicas of the services of the plan. */
   services: z.record(word, line).optional(),
   controlPlane: z
-    .strictObject({ container: z.enum(['running', 'gone', 'unknown']).optional() })
+    .strictObject({ container: serviceState.optional(), unit: serviceState.optional() })
     .optional(),
   certificates: z
     .strictObject({ ca: sha256.optional(), until: z.record(word, time).optional() })
@@ -168,7 +169,7 @@ export const evidenceObject = z.strictObject({
     }),
   ),
   findings: z.array(findingObject),
-  /** Questions that gave no answer in time. */
+  /** Probes that timed out. */
   unanswered: z.array(word),
 });
 export type Evidence = ValueOf<typeof evidenceObject>;

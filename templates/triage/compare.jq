@@ -1,168 +1,199 @@
-# [{file, evidence}] of several hosts -> which one holds the most, and what each other one would lose. host is null if
-# there is a problem: then nothing may be recommended. $now: epoch seconds; $without: hosts that are left out;
-# $preferred: the host to take of several that hold the same.
+# Ranks the server hosts and their backups by etcd revision, and recommends a recovery host.
+# Input: [{file, evidence}], or {file, problem} for a file that could not be parsed.
+# Arguments: $now (epoch seconds), $without (hosts to exclude), $preferred (the host that wins a tie).
+# Any problem makes the recommended host null, because a wrong choice loses committed writes.
 
-def listed: join(", ");
-def count($n; $one): "\($n) \($one)\(if $n == 1 then "" else "s" end)";
-def span: # seconds in words
-  if . < 100 then count(.; "second")
-  elif . < 6000 then count(. / 60 | round; "minute")
-  elif . < 200000 then count(. / 3600 | round; "hour")
-  else count(. / 86400 | round; "day") end;
-def epoch: if . == null then null else (fromdateiso8601? // null) end;
-def shown: if . == null then "unknown" else sub("T"; " ") | sub("Z$"; " UTC") end;
-def figures: "revision \(.revision)\(if .raftIndex then ", raft index \(.raftIndex)" else "" end)";
-def how: {running: "reported by its etcd", copy: "read from a copy"}[.state] // "seen from \(.by)";
+def comma_list: join(", ");
+def plural($noun): "\(.) \($noun)\(if . == 1 then "" else "s" end)";
+def duration:
+  if . < 100 then plural("second")
+  elif . < 6000 then . / 60 | round | plural("minute")
+  elif . < 200000 then . / 3600 | round | plural("hour")
+  else . / 86400 | round | plural("day") end;
+def epoch: fromdateiso8601? // null;
+def format_time: if . == null then "unknown" else sub("T"; " ") | sub("Z$"; " UTC") end;
+def position: "revision \(.revision)" + if .raftIndex then ", raft index \(.raftIndex)" else "" end;
+def origin: {running: "reported by its etcd", copy: "read from a copy"}[.state] // "seen from \(.observer)";
 
-def checked:
-  if .problem != null then .
-  elif (try (.evidence | .format == "evidence/1" and ([.host, .cluster, .time | type] | unique) == ["string"]
-      and (.time | epoch) != null and (.hosts | type) == "object") catch false) then .
-  else {file, problem: "it is not evidence of triage.sh (format evidence/1)"} end;
+def is_evidence:
+  type == "object" and .format == "evidence/1" and all(.host, .cluster, .time; type == "string")
+  and (.time | epoch) != null and (.hosts | type) == "object";
 
-# What a host says of its own data, and what it has seen of the other server hosts.
-def own: .evidence as $e | {state: "unread"} + ($e.data // {}) + {host: $e.host, etcd: $e.hosts[$e.host].etcd};
-def seen: .evidence as $e | $e.hosts | to_entries[] | select(.value.mode == "server" and .key != $e.host)
-  | .value + {state: "seen", host: .key};
-def dated(f): .evidence as $e | f + {by: $e.host, time: $e.time, at: ($e.time | epoch)};
+def validate_file:
+  if .problem != null or (.evidence | is_evidence) then .
+  else {file, problem: "not the output of triage.sh --json (format evidence/1)"} end;
 
-# What is lost with this one, compared with the best.
-def behind($best):
+# An observation is what one report says about one server host: its own, or a peer.
+def stamp: {observer: .host, time, at: (.time | epoch)};
+def own_observation: {state: "unread"} + (.data // {}) + {host, etcd: .hosts[.host].etcd} + stamp;
+def peer_observations:
+  . as $report | .hosts | to_entries[] | select(.value.mode == "server" and .key != $report.host)
+  | .value + {state: "seen", host: .key} + ($report | stamp);
+def latest: sort_by(.at, .etcd == "leader") | last;
+
+# Lists the server hosts in inventory order.
+def server_ids:
+  reduce (.[].hosts | to_entries[] | select(.value.mode == "server") | .key) as $id ([]; . + ([$id] - .));
+
+# Picks the observation that counts for a host: its own latest, or else that of a peer.
+# A revision that --deep read stays valid until the data is written again.
+def summarize_host($id; $reports):
+  ([$reports[] | own_observation | select(.host == $id)] | sort_by(.at)) as $own
+  | ([$reports[] | peer_observations | select(.host == $id)] | sort_by(.at)) as $remote
+  | ($own | last) as $current
+  | ([$own[] | select(.state == "copy" and .lastWrite == $current.lastWrite)] | last) as $from_copy
+  | ([$remote[] | select(.revision != null)] | last) as $from_peer
+  | if $current.state == "stopped" and $from_copy != null then $from_copy
+    elif $current != null and ($current.state != "unread" or $from_peer == null) then $current
+    else $from_peer // ($remote | last) // {host: $id, state: "unknown"} end
+  | .observations = $own + $remote
+  | .reachable = any($remote[]; .etcd | IN(null, "none", "silent") | not);
+
+# Sorts the hosts with a known revision, best first. The raft index only breaks ties, and only if all tied hosts report one.
+def rank_hosts:
+  map(select(.revision != null)) | group_by(-.revision)
+  | map(all(.raftIndex != null) as $comparable | to_entries
+      | sort_by(if $comparable then -.value.raftIndex else 0 end, .value.host != $preferred, .key)[].value);
+
+def is_verified: .revision != null and .ca != null and (.kind == "raw" or .checksum == "good");
+def is_damaged: .checksum == "bad" or .kind == "broken";
+
+# Describes what is lost by restoring this source instead of the best one.
+def loss($best):
   ($best.revision - .revision) as $gap
   | (if .lastWrite and $best.lastWrite then ($best.lastWrite | epoch) - (.lastWrite | epoch) else null end) as $seconds
-  | if $gap > 0 then "\(count($gap; "revision")) less than \($best.host), "
-      + (if $seconds == null then "time unknown"
-         elif $seconds <= 0 then "time unknown (its files were written to later)"
-         else "about \($seconds | span) of writes" end)
-    elif .raftIndex and .raftIndex < ($best.raftIndex // 0) then
-      "the same revision, with a raft index that is \($best.raftIndex - .raftIndex) lower"
-    else "the same" end;
+  | if $gap > 0 then "\($gap | plural("revision")) behind \($best.host), "
+      + if $seconds == null then "time span unknown"
+        elif $seconds <= 0 then "time span unknown (its files were modified later)"
+        else "about \($seconds | duration) of writes" end
+    elif .raftIndex and $best.raftIndex and .raftIndex < $best.raftIndex then
+      "same revision, raft index \($best.raftIndex - .raftIndex) lower"
+    else "no loss" end;
 
-# Of everything that was seen of a host, the last word counts.
-def last_word: sort_by(.at, .etcd == "leader") | last;
-def leader_problem: select(.etcd == "leader")
-  | "\(.host) has a leader. The quorum is not lost, or a recovery was begun. If one was, run bash recover.sh --status "
-    + "in its bundle. Otherwise run triage.sh again";
+# Revisions are comparable only within one cluster.
+def identity_problems($reports; $hosts):
+  ([$reports[].cluster] | unique | select(length > 1)
+    | "the files come from different clusters (\(comma_list)). Compare the files of one cluster"),
+  ([$reports[].certificates.ca // empty] | unique | select(length > 1)
+    | "the hosts have different CAs (\(map(.[0:12]) | comma_list)), so they belong to different clusters"),
+  ([$hosts[] | select(.revision != null and .clusterId != null)] | select(map(.clusterId) | unique | length > 1)
+    | "the hosts belong to different etcd clusters (\(map("\(.host): \(.clusterId)") | comma_list)), so their "
+      + "revisions cannot be compared. One of them may already have been restored");
 
-# A host whose evidence cannot be used as it is.
-def host_problems($newest): . as $h | (.all | last_word) as $last
-  | (select(.state != "seen" and .at != null and .at < $newest - 43200)
-      | "the evidence of \(.host) is \($newest - .at | span) older than the newest. Collect it again"),
-    ($last | leader_problem),
-    (select(.etcd == "leader" and $last.etcd != "leader")
-      | "\(.host) had a leader at \(.time | shown), and \($last.by) saw none later. Collect its evidence again. If it "
-        + "is down, leave it out with --without \(.host)"),
-    (select(.revision != null)
-      | [.all[] | select(.revision != null and .revision > $h.revision)
-          | select((.clusterId // $h.clusterId) == ($h.clusterId // .clusterId))]
-      | select(length > 0)
-      | if any(.at > $h.at) then "\($h.host) has moved on since \($h.time | shown): revision \($h.revision) then, "
-          + "\(map(.revision) | max) later. Collect its evidence again"
-        else "\($h.host) held revision \(map(.revision) | max) before, and \($h.revision) at \($h.time | shown). "
-          + "Its data were replaced" end);
+def leader_problem:
+  select(.etcd == "leader")
+  | "\(.host) has a leader: either quorum is intact or a recovery has started. Run bash recover.sh --status, "
+    + "or run triage.sh again";
 
-# A host whose revision is not known: $top is the best of the others.
-def unmeasured_problem($top): "or leave it out with --without \(.host)" as $otherwise
-  | if .state == "stopped" then "\(.host) is stopped, and its revision is not known"
-      + (if .raftIndexAtLeast and $top.raftIndex and .raftIndexAtLeast > $top.raftIndex then
-          ". It holds more than \($top.host), at least raft index \(.raftIndexAtLeast)" else "" end)
-      + ". Run bash triage.sh --json --deep there, \($otherwise)"
-    elif .state == "unread" then "what \(.host) holds was not read. Run triage.sh there as root, \($otherwise)"
-    elif .up then "\(.host) is up, and there is no evidence of what it holds. Run triage.sh there, \($otherwise)"
+# Reports evidence that is out of date, or that another observation contradicts.
+def stale_problems($newest):
+  . as $host | (.observations | latest) as $latest
+  | (select(.state != "seen" and .at != null and .at < $newest - 12 * 3600)
+      | "the evidence from \(.host) is \($newest - .at | duration) older than the newest. Collect it again"),
+    (select(.etcd == "leader" and $latest.etcd != "leader")
+      | "\(.host) had a leader at \(.time | format_time), but \($latest.observer) saw none later. Collect its "
+        + "evidence again or, if it is down, exclude it with --without \(.host)"),
+    (select(.revision != null) | .observations
+      | map(select(.revision != null and .revision > $host.revision)
+          | select(.clusterId == null or $host.clusterId == null or .clusterId == $host.clusterId))
+      | select(length > 0) | (map(.revision) | max) as $highest
+      | if any(.at > $host.at) then "\($host.host) has advanced from revision \($host.revision) to \($highest) since "
+          + "\($host.time | format_time). Collect its evidence again"
+        else "\($host.host) went back from revision \($highest) to \($host.revision) at \($host.time | format_time). "
+          + "Its data was replaced" end);
+
+# A host that is up with an unknown revision may be ahead of the best known one.
+def unknown_revision_problem($best):
+  "or exclude it with --without \(.host)" as $alternative
+  | if .state == "stopped" then "\(.host) is stopped and its revision is unknown"
+      + (if .raftIndexAtLeast and $best.raftIndex and .raftIndexAtLeast > $best.raftIndex then
+          ". It is ahead of \($best.host), at raft index \(.raftIndexAtLeast) or higher" else "" end)
+      + ". Run bash triage.sh --json --deep there, \($alternative)"
+    elif .state == "unread" then
+      "the revision of \(.host) could not be read. Run triage.sh --limit 10 there as root, \($alternative)"
+    elif .state != "absent" and .reachable then
+      "\(.host) is up but its revision is unknown. Run triage.sh there, \($alternative)"
     else empty end;
 
-map(checked) as $files
-| [$files[] | select(.problem == null)] as $good
-| [$good[] | select(.evidence.host | IN($without[]) | not)] as $used
-| ([$good[].evidence.time] | sort) as $times | ($times | last | epoch) as $newest
-| [$used[] | dated(own)] as $owns | [$good[] | dated(seen)] as $seens
-# Server hosts in the order of the plan. Of each the newest evidence counts; if it has none, what others have seen. A
-# copy still counts if the data were not written to since.
-| (reduce ($good[].evidence.hosts | to_entries[] | select(.value.mode == "server") | .key) as $id
-    ([]; if IN(.[]; $id) then . else . + [$id] end)) - $without
-| map(. as $id
-    | ([$owns[] | select(.host == $id)] | sort_by(.at)) as $o | ($o | last) as $last
-    | ([$seens[] | select(.host == $id)] | sort_by(.at)) as $s
-    | ([$o[] | select(.state == "copy" and .lastWrite == $last.lastWrite)] | last) as $copy
-    | ([$s[] | select(.revision != null)] | last) as $known
-    | if $last.state == "stopped" and $copy != null then $copy
-      elif $last != null and ($last.state != "unread" or $known == null) then $last
-      else $known // ($s | last) // {host: $id, state: "unknown"} end
-    | .all = $o + $s
-    | .up = any($s[]; .etcd // "none" | IN("none", "silent") | not)) as $hosts
-| [$hosts[] | select(.revision != null)] as $measured
-| ($measured | to_entries | sort_by(-.value.revision, -(.value.raftIndex // 0), .value.host != $preferred, .key)
-    | map(.value)) as $order
-| $order[0] as $top
-# Snapshots that can be restored.
-| ([$used[].evidence | .host as $host | .snapshots[]?
-      | select(.revision != null and .ca != null and (.kind == "raw" or .checksum == "good"))
-      | {host: $host, path, revision, written, lastWrite: .written}]
-    | sort_by(-.revision, .host, .path)) as $snapshots
-| ($snapshots[0] | select(. != null and .revision > ($top.revision // -1))) // null | . as $file
-# With nothing to compare, the only host that has data needs no revision.
-| ([$hosts[] | select((.state | IN("stopped", "unread")) or .up)]
-    | if length == 1 and $top == null and $snapshots == [] and .[0].state != "seen" then .[0] else null end) as $only
-| ($file // $top // $only) as $best
+def host_notes($hosts; $ranking):
+  ([$hosts[] | select(.revision == null and (.reachable | not) and (.state | IN("seen", "unknown"))).host]
+    | select(length > 0)
+    | "unreachable and not compared: \(comma_list). If you can still log in to one, run triage.sh there first"),
+  ($hosts[] | select(.state == "absent") | "\(.host) has no etcd data"),
+  ([$ranking[] | select(.clusterId == null).host] | select(length > 0)
+    | "the etcd cluster ID of \(comma_list) is unknown and was not compared. Run triage.sh --limit 10"),
+  ([$ranking[] | select(.revision == $ranking[0].revision and .raftIndex == $ranking[0].raftIndex).host]
+    | select(length > 1) | "\(comma_list) are tied. Any of them can be the recovery host"),
+  ($without | select(length > 0) | "excluded from the comparison: \(comma_list)");
+
+def collection_notes($reports):
+  ([$reports[].time | epoch] | select(length > 0)
+    | (max - min | select(. > 1800)
+        | "the files were collected \(duration) apart. A host that kept running may have advanced since"),
+      ($now - max | select(. > 3600)
+        | "the newest evidence is \(duration) old. Collect it again if any host has run since")),
+  ([$reports[].inventory] | unique | select(length > 1) | "the files come from bundles of different inventories");
+
+# An unverified backup is never recommended, but the operator must know if it could be the best source.
+def unverified_backup_note($best):
+  select((is_verified or is_damaged | not) and (.revision == null or $best.revision == null or .revision > $best.revision))
+  | "backup \(.path) on \(.host) (revision \(.revision // "unknown")) is not verified and was not compared. Run triage.sh "
+    + if .kind == "encrypted" then "--identity KEYFILE there" else "--limit 60 there" end;
+
+# Repeats the problems of the recovery host, except those that any quorum loss causes.
+def local_notes($reports; $host):
+  [$reports[] | select(.host == $host)] | max_by(.time) | .findings[]?
+  | select(.level == "problem" and (.about | IN("hosts", "controlPlane") | not))
+  | "on \($host): \(.what)";
+
+def format_lines($reports):
+  . as $result
+  | "Compared \($reports | length | plural("file")) from cluster \($reports[0].cluster // "unknown"), collected "
+      + ([$reports[].time] | [min, max] | unique | map(format_time) | join(" to ")),
+    (.ranking | to_entries[] | (.key + 1) as $rank | .value
+      | "\($rank). \(.host): \(position), last write \(.lastWrite | format_time), \(.source)"
+        + if .host == $result.host and $result.snapshot == null then "" else "; \(.loss)" end),
+    (.snapshots[] | "   backup \(.path) on \(.host): revision \(.revision), taken \(.written | format_time)"
+        + if .host == $result.host and .path == $result.snapshot.path then "" else "; \(.loss)" end),
+    "NOTE: \(.notes[])",
+    "ERROR: \(.problems[])",
+    if .host == null then "No recovery host is recommended. Fix the errors above and compare again."
+    else "Recover on \(.host): \(.because)." end;
+
+map(validate_file) as $files
+| [$files[] | select(.problem == null).evidence] as $reports
+| ([$reports[].time | epoch] | max) as $newest
+| [($reports | server_ids) - $without | .[] | summarize_host(.; $reports)] as $hosts
+| ($hosts | rank_hosts) as $ranking
+| [$reports[] | select(.host | IN($without[]) | not) | .host as $host | .snapshots[]?
+    | . + {$host, lastWrite: .written}] as $backups
+| ($backups | map(select(is_verified)) | unique_by([-.revision, .host, .path])) as $verified
+| [$verified[] | select($ranking == [] or .revision > $ranking[0].revision)][0] as $best_backup
+# With nothing to compare it with, the only host that has data needs no revision.
+| ([$hosts[] | select((.state | IN("stopped", "unread")) or (.state != "absent" and .reachable))]
+    | if length == 1 and $ranking == [] and $verified == [] and .[0].state != "seen" then .[0] else null end) as $sole_host
+| ($best_backup // $ranking[0] // $sole_host) as $best
 | [
-    ($files[] | select(.problem != null) | "\(.file): \(.problem). Collect it again, or leave the file out"),
-    (select($good == []) | "there is no evidence to compare. Run bash triage.sh --json on each host"),
-    ([$good[].evidence.cluster] | unique | select(length > 1)
-      | "the evidence is of different clusters (\(listed)). Compare the files of one cluster"),
-    ([$good[].evidence.certificates.ca // empty] | unique | select(length > 1)
-      | "the hosts have different CAs (\(map(.[0:12]) | listed)), so their clusters differ"),
-    ([$measured[] | select(.clusterId != null)] | select(map(.clusterId) | unique | length > 1)
-      | "the hosts are members of different etcd clusters (\(map("\(.host) of \(.clusterId)") | listed)). One was "
-        + "restored, or never belonged to the others. Revisions of two clusters cannot be compared"),
-    # Next to a leader no other host may be restored, also if its host is left out.
-    ([$seens[] | select(.host | IN($without[]))] | group_by(.host)[] | last_word | leader_problem),
-    ($hosts[] | host_problems($newest)),
-    ($hosts[] | select(.revision == null and .host != $only.host) | unmeasured_problem($top)),
-    (select($good != [] and $best == null) | "no host and no snapshot holds data that could be read")
+    ($files[] | select(.problem != null) | "\(.file): \(.problem). Collect it again, or omit the file"),
+    (select($reports == []) | "there is no evidence to compare. Run bash triage.sh --json on each host"),
+    identity_problems($reports; $hosts),
+    # Restoring next to a leader causes split brain, even if that host is excluded.
+    ([$reports[] | own_observation, peer_observations] | group_by(.host)[] | latest | leader_problem),
+    ($hosts[] | stale_problems($newest)),
+    ($hosts[] | select(.revision == null and .host != $sole_host.host) | unknown_revision_problem($ranking[0])),
+    (select($reports != [] and $best == null)
+      | "no host has readable data or a verified backup. Restore a backup with bash recover.sh --from FILE")
   ] as $problems
-| [
-    ([$hosts[] | select(.revision == null and (.up | not) and (.state | IN("seen", "unknown"))) | .host]
-      | select(. != []) | "there is no evidence of \(listed), and no answer. What is there is not known. If one can "
-        + "still be reached, run triage.sh there first"),
-    ($hosts[] | select(.state == "absent") | "\(.host) has no database"),
-    ([$order[] | select(.clusterId == null) | .host] | select(. != [])
-      | "the etcd cluster of \(listed) is not known, and was not compared. Run triage.sh again, with --limit 10"),
-    ([$order[] | select(.revision == $top.revision and .raftIndex == $top.raftIndex) | .host] | select(length > 1)
-      | "a tie: \(listed) hold the same. Each can be the recovery host"),
-    ($without | select(. != []) | "left out: \(listed). What is there is not compared"),
-    (select($good != []) | $newest - ($times[0] | epoch) | select(. > 1800)
-      | "the files were collected within \(span). A host that ran meanwhile may hold more now"),
-    (select($good != []) | $now - $newest | select(. > 3600)
-      | "the newest evidence is \(span) old. Collect it again if a host has run since"),
-    ([$good[].evidence.inventory] | unique | select(length > 1)
-      | "the files come from bundles of different inventories"),
-    # Problems of the recovery host that do not concern what it holds.
-    ([$good[].evidence | select(.host == $best.host)] | sort_by(.time) | last // {} | .findings[]?
-      | select(.level == "problem" and (.about | IN("hosts", "swarm", "controlPlane") | not))
-      | "on \($best.host): \(.what)")
-  ] as $notes
-| (if $problems == [] then $best.host else null end) as $host
-| (if $host == null then null
-   elif $only != null then "it is the only host that has data, as far as is known"
-   elif $file != null then "the snapshot there holds the most, revision \($file.revision)"
-   else "it holds the most of the hosts compared, \($top | figures)"
-     + ([$order[1:][] | "\(.host) \(.revision)"] | if . == [] then "" else " (\(listed))" end) end) as $because
-| {
-    $host, $because, $problems, $notes,
-    snapshot: (if $host == null or $file == null then null else ($file | {path, revision}) end),
-    ranking: [$order[] | {host, revision, raftIndex, clusterId, lastWrite, time, source: how, loss: behind($best)}],
-    snapshots: [$snapshots[] | {host, path, revision, written, loss: behind($best)}],
-    lines: [
-      "Compared: \(count($good | length; "file")) of cluster \($good[0].evidence.cluster // "unknown"), collected "
-        + ([$times[0], $times[-1]] | unique | map(shown) | join(" to ")),
-      ($order | to_entries[] | .key as $place | .value
-        | "\($place + 1). \(.host): \(figures), last written \(.lastWrite | shown), \(how)"
-          + (if .host == $best.host and $file == null then "" else "; \(behind($best))" end)),
-      ($snapshots[] | "   snapshot \(.path) on \(.host): revision \(.revision), of \(.written | shown)"
-          + (if . == $file then "" else "; \(behind($best))" end)),
-      ($notes[] | "note: \(.)"),
-      ($problems[] | "PROBLEM: \(.)"),
-      (if $host == null then "No recovery host is recommended, because of the problems above."
-       else "Recover on \($host): \($because)." end)
-    ]
-  }
+| if $problems != [] then {host: null, because: null, snapshot: null}
+  elif $best_backup != null then
+    {host: $best.host, because: "its backup has the highest revision, \($best.revision)", snapshot: ($best | {path, revision})}
+  elif $sole_host != null then {host: $best.host, because: "it is the only host known to have data", snapshot: null}
+  else {host: $best.host, snapshot: null,
+    because: "it has the highest revision of the hosts compared (\([$ranking[] | "\(.host): \(.revision)"] | comma_list))"}
+  end
+| .problems = $problems
+| .notes = [host_notes($hosts; $ranking), collection_notes($reports), ($backups[] | unverified_backup_note($best)),
+    local_notes($reports; $best.host)]
+| .ranking = [$ranking[] | {host, revision, raftIndex, clusterId, lastWrite, time, source: origin, loss: loss($best)}]
+| .snapshots = [$verified[] | {host, path, revision, written, loss: loss($best)}]
+| .lines = [format_lines($reports)]

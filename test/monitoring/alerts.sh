@@ -1,18 +1,18 @@
 #!/usr/bin/env bash
-# The alert rules of a bundle in a real Prometheus. By promtool: which of them fire when a host is cut, in simulated
-# time. Then what watch.sh prints on three hosts, through the textfile directory of node_exporter.
+# Tests the alert rules with promtool in simulated time, then in a real Prometheus that scrapes the output of
+# watch.sh through node_exporter.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-if [[ -z "${ROOM:-}" ]]; then
+if [[ -z "${WORK_DIR:-}" ]]; then
   bash test/packages.sh .cache/prometheus bookworm prometheus prometheus-node-exporter
-  ROOM=$(mktemp -d)
-  export ROOM
-  node_modules/.bin/tsx test/monitoring/emit.ts generated/three-servers-two-lost/inventory.json "${ROOM}"
+  WORK_DIR=$(mktemp -d)
+  export WORK_DIR
+  node_modules/.bin/tsx test/monitoring/emit.ts "${WORK_DIR}"
   status=0
   space=(unshare --net --pid --fork --kill-child --mount-proc)
   ((EUID == 0)) || space+=(--map-root-user)
   "${space[@]}" bash "${BASH_SOURCE[0]}" || status=$?
-  rm -rf -- "${ROOM}"
+  rm -rf -- "${WORK_DIR}"
   exit "${status}"
 fi
 
@@ -20,15 +20,15 @@ PATH="${PWD}/.cache/prometheus/usr/bin:${PATH}"
 number=0 failed=0
 expect() { # WHAT COMMAND...
   number=$((number + 1))
-  if "${@:2}" >"${ROOM}/said" 2>&1; then
+  if "${@:2}" >"${WORK_DIR}/output" 2>&1; then
     echo "ok ${number} - $1"
   else
     echo "not ok ${number} - $1"
-    sed 's/^/# /' "${ROOM}/said"
+    sed 's/^/# /' "${WORK_DIR}/output"
     failed=$((failed + 1))
   fi
 }
-firing() { # NAME...: these alerts fire, as soon as Prometheus has looked, and no others
+firing() { # NAME...: these alerts fire, as soon as Prometheus has evaluated them, and no others
   local tries found=''
   for tries in {1..50}; do
     found=$(curl -s --noproxy '*' http://127.0.0.1:9090/api/v1/alerts \
@@ -36,16 +36,16 @@ firing() { # NAME...: these alerts fire, as soon as Prometheus has looked, and n
     if [[ "${found}" == "$*" ]]; then return; fi
     sleep 0.2
   done
-  echo "after ${tries} looks: ${found}"
+  echo "after ${tries} tries: ${found}"
   return 1
 }
 watch() { # HOST: its metrics take the place of the earlier ones at once
-  this_is "$1"
-  bash "${room}/before/watch.sh" --metrics >"${ROOM}/textfiles/$1.new"
-  mv -- "${ROOM}/textfiles/$1.new" "${ROOM}/textfiles/$1.prom"
+  set_host "$1"
+  bash "${root}/before/watch.sh" --metrics >"${WORK_DIR}/textfiles/$1.new"
+  mv -- "${WORK_DIR}/textfiles/$1.new" "${WORK_DIR}/textfiles/$1.prom"
 }
 
-# simulate 'ALERT:HOST ...' [HOST:METRIC VALUES]...: 90 minutes in which all is well but for these values, a new one every
+# simulate 'ALERT:HOST ...' [HOST:METRIC VALUES]...: 90 minutes in which everything is healthy except for these values, a new one every
 # minute; then exactly these alerts fire.
 simulate() {
   local expected="$1" host name
@@ -53,7 +53,12 @@ simulate() {
   shift
   for host in host-1 host-2 host-3; do
     for name in watch_success etcd_has_leader etcd_losses_tolerated rehearsal_success; do values["${host}:${name}"]='1x90'; done
-    for name in snapshot rehearsal; do values["${host}:${name}_timestamp_seconds"]='0x90'; done
+    for name in backup_complete start_guard_installed etcd_database_bytes; do values["${host}:${name}"]='1x90'; done
+    for name in {snapshot,rehearsal,off_host_copy}_timestamp_seconds etcd_{alarm_active,unknown_members} stack_stale_nodes; do
+      values["${host}:${name}"]='0x90'
+    done
+    values["${host}:etcd_quota_bytes"]='100x90'
+    values["${host}:api_certificate_expiry_timestamp_seconds"]='8640000x90'
     values["${host}:watch_timestamp_seconds"]='0+60x90'
     values["${host}:etcd_voters"]='3x90'
     values["${host}:certificate_expiry_timestamp_seconds"]='8640000x90'
@@ -66,7 +71,7 @@ simulate() {
     shift 2
   done
   {
-    printf '%s\n' 'rule_files: [before/alerts.yml]' 'evaluation_interval: 1m' 'tests:' '- interval: 1m' '  input_series:'
+    printf '%s\n' "rule_files: [${variant:-default}/before/alerts.yml]" 'evaluation_interval: 1m' 'tests:' '- interval: 1m' '  input_series:'
     for name in "${!values[@]}"; do
       printf "  - { series: 'plan_%s{cluster=\"acme\",host=\"%s\"}', values: '%s' }\n" "${name#*:}" "${name%%:*}" "${values["${name}"]}"
     done
@@ -76,15 +81,15 @@ simulate() {
       host="${name#*:}"
       printf "    - { labels: '{alertname=\"ControlPlane%s\"%s}', value: 1 }\n" "${name%:*}" "${host:+,host=\"${host}\"}"
     done
-  } >"${ROOM}/simulated.yml"
-  promtool test rules "${ROOM}/simulated.yml"
+  } >"${WORK_DIR}/simulated.yml"
+  promtool test rules "${WORK_DIR}/simulated.yml"
 }
 
-expect 'the rules are valid' promtool check rules "${ROOM}/before/alerts.yml"
+expect 'the rules are valid' promtool check rules "${WORK_DIR}/default/before/alerts.yml"
 expect 'all is well' simulate ''
-expect 'a host is cut: it is silent, and the others can lose no more' \
+expect 'a host is down: it is silent, and the others can lose no more' \
   simulate 'NotWatched:host-3 QuorumThin:host-1 QuorumThin:host-2' 'host-3:*' '1x30' 'host-[12]:etcd_losses_tolerated' '0x90'
-expect 'all hosts are cut' simulate 'HasNoLeader: NotWatched:host-1 NotWatched:host-2 NotWatched:host-3' '*' '1x30'
+expect 'all hosts are down' simulate 'HasNoLeader: NotWatched:host-1 NotWatched:host-2 NotWatched:host-3' '*' '1x30'
 expect 'a textfile is no longer written' simulate 'NotWatched:host-2' 'host-2:watch_timestamp_seconds' '0+60x30 1800x60'
 expect 'a host that restarts is no alert' simulate '' '*:etcd_losses_tolerated' '1x82 0x7'
 expect 'the quorum is lost' simulate 'HasNoLeader:host-1' 'host-1:etcd_has_leader' '0x90' 'host-1:etcd_losses_tolerated' '_x90'
@@ -95,33 +100,42 @@ expect 'an old snapshot, and none' simulate 'SnapshotMissing:host-1 SnapshotMiss
 expect 'a failed rehearsal, an old one, and none' \
   simulate 'RehearsalMissing:host-1 RehearsalMissing:host-2 RehearsalMissing:host-3' 'host-1:rehearsal_success' '0x90' \
   'host-2:rehearsal_timestamp_seconds' '-1300000x90' 'host-3:rehearsal_*' '_x90'
-expect 'a certificate ends in 20 days' simulate 'CertificateEnds:host-1' \
+expect 'a certificate expires in 20 days' simulate 'CertificateEnds:host-1' \
   'host-1:certificate_expiry_timestamp_seconds' '1728000x90'
+expect 'an alarm, and a database near its quota' simulate 'EtcdAlarm:host-1 EtcdNearQuota:host-2' \
+  'host-1:etcd_alarm_active' '1x90' 'host-2:etcd_database_bytes' '85x90'
+expect 'an unknown member' simulate 'UnknownMembers:host-1' 'host-1:etcd_unknown_members' '1x90'
+expect 'an incomplete backup' simulate 'BackupIncomplete:host-1' 'host-1:backup_complete' '0x90'
+variant=off-host expect 'an old off-host copy, and none' simulate 'OffHostCopyMissing:host-1 OffHostCopyMissing:host-2' \
+  'host-1:off_host_*' '-9000x90' 'host-2:off_host_*' '_x90'
+variant=https expect 'an API certificate expires' simulate 'ApiCertificateExpiring:host-1' 'host-1:api_*' '1728000x90'
+variant=stack-file expect 'a stale stack file' simulate 'StackFileStale:host-1' 'host-1:stack_stale_nodes' '2x90'
+variant=systemd expect 'no start guard' simulate 'StartGuardMissing:host-1' 'host-1:start_guard_installed' '0x90'
 
 # shellcheck source=test/monitoring/watched.bash
 . test/monitoring/watched.bash
 ip link set lo up
-mkdir "${ROOM}/textfiles"
-watched "${ROOM}" "${ROOM}/host"
-sed 's/for: .*/for: 0s/' "${ROOM}/before/alerts.yml" >"${ROOM}/at-once.yml"
-cat >"${ROOM}/prometheus.yml" <<'YAML'
+mkdir "${WORK_DIR}/textfiles"
+create_watched_host "${WORK_DIR}/default" "${WORK_DIR}/host"
+sed 's/for: .*/for: 0s/' "${WORK_DIR}/default/before/alerts.yml" >"${WORK_DIR}/at-once.yml"
+cat >"${WORK_DIR}/prometheus.yml" <<'YAML'
 global: { scrape_interval: 1s, evaluation_interval: 1s }
 rule_files: [at-once.yml]
 scrape_configs: [{ job_name: node, static_configs: [{ targets: ['127.0.0.1:9100'] }] }]
 YAML
 prometheus-node-exporter --collector.disable-defaults --collector.textfile \
-  --collector.textfile.directory="${ROOM}/textfiles" --web.listen-address=127.0.0.1:9100 >"${ROOM}/exporter.log" 2>&1 &
-prometheus --config.file="${ROOM}/prometheus.yml" --storage.tsdb.path="${ROOM}/series" \
-  --web.listen-address=127.0.0.1:9090 >"${ROOM}/prometheus.log" 2>&1 &
+  --collector.textfile.directory="${WORK_DIR}/textfiles" --web.listen-address=127.0.0.1:9100 >"${WORK_DIR}/exporter.log" 2>&1 &
+prometheus --config.file="${WORK_DIR}/prometheus.yml" --storage.tsdb.path="${WORK_DIR}/series" \
+  --web.listen-address=127.0.0.1:9090 >"${WORK_DIR}/prometheus.log" 2>&1 &
 expect 'watch.sh has not run yet' \
   firing ControlPlaneHasNoLeader:null ControlPlaneNotWatched:host-1 ControlPlaneNotWatched:host-2 ControlPlaneNotWatched:host-3
 for host in host-1 host-2 host-3; do watch "${host}"; done
-expect 'promtool accepts the metrics' promtool check metrics <"${ROOM}/textfiles/host-1.prom"
+expect 'promtool accepts the metrics' promtool check metrics <"${WORK_DIR}/textfiles/host-1.prom"
 expect 'all is well on three hosts' firing
-are leader leader off
-rm -- "${ROOM}/textfiles/host-3.prom"
+set_states leader leader off
+rm -- "${WORK_DIR}/textfiles/host-3.prom"
 for host in host-1 host-2; do watch "${host}"; done
-expect 'host-3 is cut' firing ControlPlaneNotWatched:host-3 ControlPlaneQuorumThin:host-1 ControlPlaneQuorumThin:host-2
+expect 'host-3 is down' firing ControlPlaneNotWatched:host-3 ControlPlaneQuorumThin:host-1 ControlPlaneQuorumThin:host-2
 
 echo "1..${number}"
 echo "alerts: $((number - failed)) passed, ${failed} failed"

@@ -1,22 +1,67 @@
-// INVENTORY FOLDER: writes recover.sh, triage.sh and watch.sh of that inventory there, without the rest of the bundle.
+// Usage: emit.ts DIRECTORY
+// Writes triage.sh, watch.sh and the alert rules of each variant of a three-server cluster to
+// DIRECTORY/VARIANT. The scripts look for programs in DIRECTORY/bin first.
 
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { assessQuorum, listRecoveryCandidates } from '../../compiler/cluster/quorum.ts';
-import { emitRecover } from '../../compiler/emit/scripts/recover.ts';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { emitTriage } from '../../compiler/emit/triage.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
-import { buildPlan } from '../../compiler/plan/build.ts';
+import { buildPlans } from '../../compiler/pipeline/compile.ts';
+import type { Plan } from '../../compiler/plan/ir.ts';
+import { toolPath } from '../../compiler/tools/tool.ts';
+import { sha256 } from '../../compiler/util/sha256.ts';
 
-const [, , file = '', folder = ''] = process.argv;
-const parsed = parseInventory(readFileSync(file, 'utf8'), file);
-if (!parsed.ok) throw new Error(JSON.stringify(parsed.diagnostics));
-const [choice] = listRecoveryCandidates(parsed.inventory);
-if (choice === undefined) throw new Error('no recovery host');
-const plan = buildPlan(parsed.inventory, assessQuorum(parsed.inventory), choice);
+const [, , directory = ''] = process.argv;
 const templates = loadTemplates();
-mkdirSync(join(folder, 'before'), { recursive: true });
-for (const { path, text, mode } of [emitRecover(plan, templates), ...emitTriage(plan, templates)]) {
-  writeFileSync(join(folder, path), text, { mode });
+const hosts = [1, 2, 3].map((number) => ({
+  id: `host-${number}`,
+  addresses: [`192.168.104.${number}`],
+  mode: 'server',
+}));
+
+function planWith(settings: object): Plan {
+  const recovery = { tools: { directory: join(directory, 'bin') } };
+  const text = JSON.stringify({ cluster: 'acme', hosts, recovery, ...settings });
+  const parsed = parseInventory(text, 'inventory.json');
+  const [plan] = parsed.ok ? buildPlans(parsed.inventory) : [];
+  if (plan === undefined) throw new Error(JSON.stringify(parsed));
+  return plan;
+}
+
+function write(variant: string, path: string, text: string): void {
+  const file = join(directory, variant, path);
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, text, { mode: 0o755 });
+}
+
+const jqText = '#!/bin/sh\nexec /usr/bin/jq "$@"\n';
+const jq = {
+  name: 'jq',
+  architecture: process.arch === 'arm64' ? 'arm64' : 'amd64',
+  version: '1.6',
+  sha256: sha256(jqText),
+} as const;
+write('bundled-jq', toolPath(jq), jqText);
+write('bundled-jq', 'SHA256SUMS', '');
+
+const apiFiles = {
+  caCert: '/etc/ca.crt',
+  clientCert: '/etc/client.crt',
+  clientKey: '/etc/client.key',
+};
+const variants = {
+  default: planWith({}),
+  'bundled-jq': { ...planWith({}), tools: [jq] },
+  'two-servers': planWith({ hosts: hosts.slice(0, 2) }),
+  https: planWith({ api: { scheme: 'https', ...apiFiles } }),
+  'off-host': planWith({ before: { rsync: '/backup/', schedule: 'hourly' } }),
+  'stack-file': planWith({ swarm: { stackFile: '/etc/stack.yaml' } }),
+  systemd: planWith({
+    orchestrator: 'systemd',
+    hosts: hosts.map((host) => ({ ...host, dataDirectory: '/data/pgedge/control-plane' })),
+  }),
+};
+for (const [variant, plan] of Object.entries(variants)) {
+  for (const { path, text } of emitTriage(plan, templates)) write(variant, path, text);
 }

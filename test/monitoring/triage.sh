@@ -1,262 +1,256 @@
 #!/usr/bin/env bash
-# triage.sh on a machine that has the three members of a real etcd, with the certificates and users of the Control
-# Plane. Only Docker is a fake. In namespaces of its own, as root. TAP.
-# shellcheck disable=SC2310,SC2312  # what is masked here differs from what is wanted, and is seen
+# Runs triage.sh and watch.sh against three real etcd members, in private namespaces. Needs root. Prints TAP.
+# shellcheck disable=SC2312,SC2154  # a masked failure shows up in the assertion; cluster.bash sets the variables
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit
-if [[ -z "${TOOLS:-}" ]]; then
+if [[ "${1:-}" != '--inside' ]]; then
   TOOLS=$(npx tsx test/tools/build.ts)
-  ROOM=$(mktemp -d)
-  export TOOLS ROOM
-  jq --arg tools "${ROOM}/bin" '.recovery.tools = {directory: $tools}' generated/three-servers-two-lost/inventory.json \
-    >"${ROOM}/inventory.json"
-  node_modules/.bin/tsx test/monitoring/emit.ts "${ROOM}/inventory.json" "${ROOM}" || exit
-  status=0
-  unshare --mount --net --pid --fork --kill-child --mount-proc bash "${BASH_SOURCE[0]}" || status=$?
-  rm -rf -- "${ROOM}"
-  exit "${status}"
+  WORK_DIR=$(mktemp -d)
+  export TOOLS WORK_DIR
+  trap 'rm -rf -- "${WORK_DIR}"' EXIT
+  node_modules/.bin/tsx test/monitoring/emit.ts "${WORK_DIR}" || exit
+  unshare --mount --net --pid --fork --kill-child --mount-proc bash "${BASH_SOURCE[0]}" --inside
+  exit
 fi
 
-data='/data/pgedge/control-plane'
-number=0 failed=0
-ok() { # STATUS WHAT
-  number=$((number + 1))
-  if (($1 == 0)); then
-    echo "ok ${number} - $2"
+count=0 failed=0 stdout="${WORK_DIR}/stdout" stderr="${WORK_DIR}/stderr" run_as=()
+check() {
+  local title="$1"
+  count=$((count + 1))
+  if "${@:2}"; then
+    echo "ok ${count} - ${title}"
   else
-    echo "not ok ${number} - $2"
-    sed 's/^/# /' "${ROOM}/said"
+    echo "not ok ${count} - ${title}"
+    tail -qn 30 "${stdout}" "${stderr}" | sed 's/^/# /'
     failed=$((failed + 1))
   fi
 }
-ends() { # STATUS WHAT ARGUMENT...
-  local status=0
-  bash "${ROOM}/triage.sh" --host host-1 "${@:3}" >"${ROOM}/said" 2>&1 </dev/null || status=$?
-  ((status == $1)) || echo "# status ${status}"
-  ok "$((status != $1))" "$2"
-}
-says() { # TEXT
-  local status=0
-  grep -qF -- "$1" "${ROOM}/said" || status=1
-  ok "${status}" "it says: $1"
-}
-evidence() { # FILTER WANT
-  local seen
-  seen=$(sed -n '/^{/,/^}/p' "${ROOM}/said" | jq -rc "$1")
-  [[ "${seen}" == "$2" ]] || echo "# $1 is ${seen}"
-  [[ "${seen}" == "$2" ]]
-  ok "$?" "evidence: $1 is $2"
+
+expect_status() {
+  local expected="$1" title="$2" status=0
+  "${run_as[@]}" bash "${WORK_DIR}/${variant:-default}/triage.sh" --host host-1 --limit 30 "${@:3}" \
+    >"${stdout}" 2>"${stderr}" </dev/null || status="$?"
+  check "${title} (status ${status})" test "${status}" = "${expected}"
 }
 
-certify() { # NAME CN [SAN]
-  openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout "$1.key" -subj "/CN=$2" 2>/dev/null \
-    | openssl x509 -req -CA "${ROOM}/ca.crt" -CAkey "${ROOM}/ca.key" -CAcreateserial -days 400 -out "$1.crt" \
-      -extfile <(printf 'extendedKeyUsage=serverAuth,clientAuth\n%s\n' "${3:+subjectAltName=$3}") 2>/dev/null
-}
-place_of() { if (($1 == 1)); then echo "${data}"; else echo "${ROOM}/host-$1"; fi; }
-serve() { # HOST_NUMBER [new]: its member, as the Control Plane starts it
-  local place at="192.168.104.$1"
-  local -a tls=()
-  place=$(place_of "$1")
-  for tls in peer- ''; do
-    set -- "$@" "--${tls}trusted-ca-file" "${place}/certificates/ca.crt" "--${tls}cert-file" \
-      "${place}/certificates/etcd-server.crt" "--${tls}key-file" "${place}/certificates/etcd-server.key"
-  done
-  etcd --name "host-$1" --data-dir "${place}/etcd" --log-level error --listen-client-urls "https://${at}:2379" \
-    --advertise-client-urls "https://${at}:2379" --listen-peer-urls "https://${at}:2380" \
-    --initial-advertise-peer-urls "https://${at}:2380" --peer-client-cert-auth --client-cert-auth \
-    --initial-cluster 'host-1=https://192.168.104.1:2380,host-2=https://192.168.104.2:2380,host-3=https://192.168.104.3:2380' \
-    "${@:2}" >"${ROOM}/etcd-$1.log" 2>&1 &
-  pid["$1"]="$!"
-  disown "$!"
-}
-again() { # COMMAND...: until it works
-  local tries
-  for tries in {1..60}; do
-    if "$@" >/dev/null 2>&1; then return; fi
-    sleep 0.5
-  done
-  echo "Bail out! after ${tries} tries: $*"
-  exit 1
-}
-end() { kill -KILL "${pid["$1"]}" && sleep 0.2; }
+expect_text() { check "prints: $1" grep -qF -- "$1" "${stdout}" "${stderr}"; }
+expect_no_text() { check "does not print: $1" test -z "$(grep -F -- "$1" "${stdout}" "${stderr}")"; }
 
-ip link set lo up
-ip link add name lan type bridge && ip link set lan up
-for host in 1 2 3; do ip address add "192.168.104.${host}/24" dev lan; done
-mkdir -p /data
-mount -t tmpfs tmpfs /data
-mount -t tmpfs tmpfs /dev/shm
-openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout "${ROOM}/ca.key" -out "${ROOM}/ca.crt" \
-  -days 400 -subj /CN=ca 2>/dev/null
-pid=()
-for host in 1 2 3; do
-  place=$(place_of "${host}")
-  mkdir -p "${place}/certificates"
-  cp -- "${ROOM}/ca.crt" "${place}/certificates/"
-  certify "${place}/certificates/etcd-server" "host-${host}" "IP:192.168.104.1,IP:192.168.104.2,IP:192.168.104.3"
-  certify "${place}/certificates/etcd-user" "host-host-${host}"
-  echo "{\"etcd_username\": \"host-host-${host}\", \"etcd_password\": \"secret\"}" >"${place}/generated.config.json"
-done
-mkdir "${ROOM}/bin"
-ln -s "${TOOLS}"/etcd* "${ROOM}/bin/"
-cat >"${ROOM}/bin/docker" <<DOCKER
-#!/usr/bin/env bash
-case "\$*" in
-  *) [[ ! -e ${ROOM}/hangs ]] || exec sleep 60 ;;&
-  *LocalNodeState*) echo 'active true ' ;;
-  *DockerRootDir*) echo ${ROOM}/docker ;;
-  'ps --all'*) echo container ;;
-  'ps '*) cat ${ROOM}/container 2>/dev/null || true ;;
-  *Mounts*) echo ${data} ;;
-  *Env*) cat ${ROOM}/environment 2>/dev/null || true ;;
-  'node ls') [[ -e ${ROOM}/leader ]] ;;
-  *) exit 1 ;;
-esac
-DOCKER
-chmod +x "${ROOM}/bin/docker"
-export PATH="${ROOM}/bin:${PATH}"
-for host in 1 2 3; do serve "${host}"; done
-touch "${ROOM}/leader"
-echo container >"${ROOM}/container"
-export ETCDCTL_CACERT="${data}/certificates/ca.crt" ETCDCTL_CERT="${data}/certificates/etcd-user.crt" \
-  ETCDCTL_KEY="${data}/certificates/etcd-user.key" ETCDCTL_ENDPOINTS='https://192.168.104.1:2379'
-again etcdctl put key value
-etcdctl put "/PGEDGE-$(openssl x509 -in "${ROOM}/ca.crt" -outform der | sha256sum | cut -d ' ' -f 1)-1" 1 >/dev/null
+expect_json() {
+  local filter="$1" expected="$2" found
+  found=$(jq -rc "${filter}" "${stdout}")
+  check "${filter} is ${found}" test "${found}" = "${expected}"
+}
 
-mkdir -p "${data}/plan-recovery/snapshots"
-etcdctl snapshot save "${data}/plan-recovery/snapshots/good.db" >/dev/null 2>&1
-(head -c 5000 "${data}/plan-recovery/snapshots/good.db" && echo x \
-  && tail -c +5003 "${data}/plan-recovery/snapshots/good.db") >"${data}/plan-recovery/snapshots/bad.db"
-find "${data}" | sort >"${ROOM}/files"
+expect_valid_evidence() {
+  check 'matches the schema' grep -q 'as the schema says' <(node_modules/.bin/tsx test/scripts/evidence.ts "${stdout}")
+}
 
-ends 0 'three members with a leader' --limit 20
-says 'N=3, quorum 2: host-1, host-2, host-3 with a leader. The quorum is not lost, and there is nothing to recover.'
-says "problem  ${data}/plan-recovery/snapshots/bad.db is damaged"
-ends 1 'watch.sh: all is well, apart from a rehearsal' --watch-line
-says 'WARNING: there is no rehearsal; 3 of 3 voters answer, and 2 are needed; the first certificate ends in 399 d;'
+# shellcheck source=test/monitoring/cluster.bash
+. test/monitoring/cluster.bash
+create_cluster
+backups="${data}/plan-recovery/snapshots" archive="${WORK_DIR}/off-host copy.tar"
+mkdir -p "${backups}" "${data}/plan-recovery/acme-host-1-1/before/etcd"
+etcdctl snapshot save "${backups}/good.db" >/dev/null 2>&1
+(head -c 5000 "${backups}/good.db" && echo x && tail -c +5003 "${backups}/good.db") >"${backups}/bad.db"
+write_archive "${backups}/good.db" "${archive}"
+cp -- "${archive}" "${backups}/acme-host-1-20260101T000000Z-2.tar"
+head -c 20480 "${archive}" >"${backups}/acme-host-1-20260101T000000Z-1.tar"
+
+echo '# A healthy cluster'
+node -e "require('http').createServer((_, response) => response.end()).listen(3000, '192.168.104.1')" &
+api="$!"
+retry curl --noproxy '*' http://192.168.104.1:3000
+rm "${WORK_DIR}/bin/etcdctl" && ln -s /bin/false "${WORK_DIR}/bin/etcdctl"
+expect_status 0 'three members with a leader' --json
+ln -sf "${TOOLS}/etcdctl" "${WORK_DIR}/bin/"
+kill "${api}"
+expect_text 'Quorum is intact. There is nothing to recover.'
+expect_text "ERROR    ${backups}/bad.db is damaged"
+expect_text 'ERROR    etcdctl 3.6 is not installed'
+expect_no_text secret
+expect_valid_evidence
+expect_json '[.snapshots[] | [.kind, .checksum]] | sort' '[["archive","good"],["broken",null],["saved","bad"],["saved","good"]]'
+expect_json '[.swarm.state, .services, .recoveries[].state]' '["manager",{"control-plane_host-1":"1/1"},"restored"]'
+jq -r 'paths | map(strings // "[]") | join(".") | sub("host-[0-9]"; "H")' "${stdout}" >"${WORK_DIR}/fields"
+missing=$(grep -vxFf "${WORK_DIR}/fields" test/monitoring/released-fields.txt)
+check "has every released field ${missing}" test -z "${missing}"
+ln -sf /bin/false "${WORK_DIR}/bin/etcdutl"
+expect_status 0 'without etcdutl, a snapshot is unverified rather than damaged'
+expect_text "UNKNOWN  could not verify that backup ${backups}/good.db is intact: etcdutl 3.6 is required"
+ln -sf "${TOOLS}/etcdutl" "${WORK_DIR}/bin/"
+rm -r -- "${backups}"/{bad.db,*.tar} "${data}/plan-recovery/acme-host-1-1"
+
+expect_status 1 'watch.sh misses only a rehearsal' --watch-line
+expect_text 'WARNING: no rehearsal found; 3 of 3 voters healthy; an etcd certificate expires in 399 days;'
+expect_text 'quota_used=0%'
 TIMEFORMAT='%U %S'
-{ time for _ in {1..20}; do bash "${ROOM}/before/watch.sh" >/dev/null; done; } 2>&1 \
-  | awk '{ printf "# watch.sh takes %.0f ms of processor time\n", ($1 + $2) * 50 }'
+{ time for _ in {1..5}; do bash "${WORK_DIR}/default/before/watch.sh" >/dev/null; done; } 2>&1 \
+  | awk '{ printf "# watch.sh takes %.0f ms of processor time\n", ($1 + $2) * 200 }'
 
-end 3
-sleep 3
-ends 0 'the leader is one of two' --limit 20
-says 'with a leader; host-3 not answering. The quorum is not lost. If a recovery was begun'
-ends 1 'watch.sh: no more voter may be lost' --watch-line
-says 'WARNING: 2 of 3 voters answer, and 2 are needed;'
+ln -s /bin/false "${WORK_DIR}/bin/jq"
+variant=bundled-jq expect_status 0 "the bundled jq replaces the host's"
+rm "${WORK_DIR}/bin/jq"
+echo | tee -a "${WORK_DIR}"/bundled-jq/tools/*/jq >/dev/null
+variant=bundled-jq expect_status 69 'but not if it was modified'
 
-end 2
-sleep 3
-rm -- "${ROOM}/leader"
-ends 3 'two of three are gone' --json --limit 20
-cp -- "${ROOM}/said" "${ROOM}/first"
-says 'N=3, quorum 2: host-1 answering without a leader; host-2, host-3 not answering. The quorum is lost, unless 2 of'
-says 'problem  Docker answers, and its Swarm has no leader. Do: phase 1 revives it if its quorum is lost'
-evidence '[.verdict.state, .data.state, .data.revision, .hosts["host-1"].etcd, .hosts["host-2"].etcd]' \
-  '["lost","running",3,"no-leader","closed"]'
-evidence '[.snapshots[] | [.revision, .checksum]]' '[[null,null],[3,"good"]]'
-sed -n '/^{/,/^}/p' "${ROOM}/said" >"${ROOM}/evidence-host-1.json"
-node_modules/.bin/tsx test/scripts/evidence.ts "${ROOM}/evidence-host-1.json" >"${ROOM}/said" 2>&1
-says 'as the schema says'
-find "${data}" | sort | diff "${ROOM}/files" - >"${ROOM}/said"
-ok "$?" 'nothing has changed'
+echo '# Losing quorum'
+kill_member 3
+wait_for_leader 1 2
+expect_status 0 'two of three members'
+expect_text 'Quorum is intact. If a recovery is in progress'
+expect_status 1 'watch.sh warns' --watch-line
+expect_text 'WARNING: 2 of 3 voters healthy, one more failure'
 
-ends 2 'watch.sh: the quorum is lost' --watch-line
-says 'CRITICAL: etcd has no leader: run triage.sh;'
+kill_member 2
+wait_for_no_leader
+rm -- "${WORK_DIR}/leader"
+find "${data}" | sort >"${WORK_DIR}/files"
+expect_status 3 'one of three members' --json
+cp -- "${stdout}" "${WORK_DIR}/evidence-host-1.json"
+expect_text 'Quorum lost: 1 of 3 voting members can run, 2 required.'
+expect_text 'phase 1 revives the Swarm'
+expect_json '[.verdict.state, .data.state, .data.revision, .hosts[].etcd]' \
+  "[\"lost\",\"running\",${revision},\"no-leader\",\"closed\",\"closed\"]"
+check 'no file was created' diff "${WORK_DIR}/files" <(find "${data}" | sort)
+expect_status 2 'watch.sh is critical' --watch-line
+expect_text 'CRITICAL: etcd has no leader: run triage.sh;'
+variant=two-servers expect_status 75 'a voter that the inventory lacks may be alive'
+expect_text 'voting members missing from the inventory: host-3'
+variant=systemd expect_status 3 'systemd' --json
+expect_json '[.controlPlane, .swarm]' '[{"unit":"running"},null]'
+expect_text 'the start guard is not installed'
+expect_valid_evidence
 
-touch "${ROOM}/hangs"
-began=$(date +%s%N)
-ends 3 'also if Docker hangs'
-echo "# after $((($(date +%s%N) - began) / 1000000)) ms"
-says 'Docker does not answer'
-rm -- "${ROOM}/hangs"
+echo '# Swarms that phase 1 cannot revive'
+expect_no_revival() {
+  expect_status 3 "$1"
+  expect_text "$1"
+  expect_no_text revives
+}
+set_swarm inactive false && expect_no_revival 'not in a Swarm'
+set_swarm active false && expect_no_revival 'is a Swarm worker'
+set_swarm locked false && expect_no_revival 'the Swarm is locked'
+set_swarm pending false && expect_no_revival 'still connecting'
+set_swarm error false && expect_no_revival 'in state error'
+set_swarm '' false && expect_no_revival 'Docker does not respond'
+set_swarm active true
+install -D /dev/stdin "${WORK_DIR}/swarm/certificates/swarm-node.key" <<<ENCRYPTED
+expect_no_revival 'is autolocked'
+issue_certificate "${WORK_DIR}/swarm/certificates/swarm-node" node 0 && sleep 1
+expect_no_revival 'certificate has expired'
+rm -r -- "${WORK_DIR}/swarm"
 
-end 1
-serve 1
-sleep 2
-ends 3 'a member that has had no leader since its start' --limit 20
-says 'N=3, quorum 2: host-1 answering without a leader'
-ends 2 'watch.sh: that member, too' --watch-line
-says 'CRITICAL: etcd has no leader'
+echo '# A restarted member, and a stopped one'
+kill_member 1
+start_member 1
+retry responds_with 1:2380/members host-1
+expect_status 3 'a member that restarted without a leader' --json --limit 8
+expect_json '[.hosts["host-1"].etcd, .data.revision]' "[\"no-leader\",${revision}]"
+expect_status 2 'watch.sh sees it too' --watch-line
 
-end 1
-ends 75 'the container runs, and nothing answers at the port' --limit 20
-says 'The Control Plane of this host does not answer where the inventory says.'
-rm -- "${ROOM}/container"
-ends 3 'a stopped member' --limit 20
-says 'note     the data of this host hold raft index'
-touch "${ROOM}/hangs"
-ends 3 'a stopped member, and a Docker that hangs'
-rm -- "${ROOM}/hangs"
-ends 3 'its revision, from a copy' --limit 20 --deep --json
-evidence '[.data.state, .data.revision]' '["copy",3]'
-sed -n '/^{/,/^}/p' "${ROOM}/said" >"${ROOM}/copy.json"
-find /dev/shm -mindepth 1 >"${ROOM}/said"
-[[ ! -s "${ROOM}/said" ]]
-ok "$?" 'it leaves nothing in memory'
-echo PGEDGE_HTTP__PORT=3001 >"${ROOM}/environment"
-ends 75 'a stopped service with another port: the others may run there, too' --limit 20
-says 'problem  the API of control-plane_host-1 has port 3001, not 3000'
-rm -- "${ROOM}/environment"
+kill_member 1
+expect_status 75 'the container is running, but nothing listens'
+expect_text 'does not respond on the ports in the inventory'
+rm -- "${WORK_DIR}/running"
+touch "${WORK_DIR}/hangs"
+expect_status 3 'a stopped member, while Docker hangs' --limit 6
+expect_text 'NOTE     the local member is stopped'
+expect_text 'UNKNOWN  timed out verifying that Docker'
+check 'no probe is left running' test -z "$(pgrep -f '^sleep 60')"
+rm -- "${WORK_DIR}/hangs"
+expect_status 3 '--deep reads the revision from a copy' --deep --json
+expect_json '[.data.state, .data.revision, (.data.clusterId | type)]' "[\"copy\",${revision},\"string\"]"
+check 'nothing is left in memory' test -z "$(ls -A /dev/shm)"
+expect_status 64 '--deep never writes to the data directory' --deep "${data}/plan-recovery"
+set_api_port 3001
+expect_status 75 'a service on another port'
+expect_text 'port 3001, not 3000'
+set_api_port 3000
 
-# --- what it compares, on any machine
-mkdir -p "${ROOM}/host-2" "${ROOM}/host-1"
-echo '{"recovery": {"host": "host-2"}}' >"${ROOM}/host-2/plan.json"
-jq '.time |= (fromdate + 60 | todate) | .host = "host-2" | .data.revision = 9 | .hosts["host-2"] = .hosts["host-1"]
-  | .hosts["host-1"] = {mode: "server", etcd: "closed"}' "${ROOM}/evidence-host-1.json" >"${ROOM}/evidence-host-2.json"
-bash "${ROOM}/triage.sh" --compare "${ROOM}"/evidence-host-*.json --without host-3 >"${ROOM}/said" 2>&1
-ok "$?" 'it recommends the host that holds the most'
-says 'Recover on host-2: it holds the most of the hosts compared, revision 9'
-says "Bundle: ${ROOM}/host-2"
-says 'First command: log in to host-2 (192.168.104.2), change to this folder there, and run: bash recover.sh'
-echo '{' >"${ROOM}/evidence-bad.json"
-(cd "${ROOM}" && bash triage.sh --compare evidence-*.json --json) >"${ROOM}/said" 2>&1
-[[ "$?" == 78 ]]
-ok "$?" 'it recommends none if a file is no evidence'
-evidence '[.host, (.ranking | length), .problems[0]]' \
-  '[null,2,"evidence-bad.json: it is not one JSON object. Collect it again, or leave the file out"]'
+echo '# A new machine with a backup'
+mv -- "${data}" /data/away
+ip address del 192.168.104.3/24 dev lan && ip address del 192.168.104.2/24 dev lan
+expect_status 3 'every server is gone' --json --from "${archive}" --limit 10
+expect_text "bash recover.sh --from '${archive}'"
+cp -- "${stdout}" "${WORK_DIR}/new-machine.json"
+ip address add 192.168.104.2/24 dev lan && ip address add 192.168.104.3/24 dev lan
+age-keygen -o "${WORK_DIR}/key" 2>/dev/null
+age --encrypt --identity "${WORK_DIR}/key" -o "${archive}.age" "${archive}"
+expect_status 3 'an encrypted archive without its key' --json --from "${archive}.age"
+expect_json '.snapshots[] | [.kind, .checksum, .revision]' '["encrypted",null,null]'
+expect_status 3 'and with it' --json --from "${archive}.age" --identity "${WORK_DIR}/key"
+expect_json '.snapshots[] | [.checksum, .revision]' "[\"good\",${revision}]"
+mv -- /data/away "${data}"
 
-# --- options
-ends 64 'an unknown argument' --apply
-ends 64 'evidence without --compare' evidence.json
-ends 64 '--compare without evidence' --compare
-ends 64 'a limit that is no number' --limit soon
-ends 0 'help' --help
+echo '# Comparing evidence'
+for host in host-1 host-2; do
+  install -D /dev/stdin "${WORK_DIR}/default/${host}/plan.json" <<<"{\"recovery\": {\"host\": \"${host}\"}}"
+done
+expect_status 0 'a backup is the best source' --compare "${WORK_DIR}/new-machine.json"
+expect_text "run: bash recover.sh --from '${archive}'"
+jq '.time |= (fromdate + 60 | todate) | .host = "host-2" | .data.revision = 99 | .hosts["host-2"] = .hosts["host-1"]
+  | .hosts["host-1"] = {mode: "server", etcd: "closed"}' "${WORK_DIR}/evidence-host-1.json" >"${WORK_DIR}/evidence-host-2.json"
+expect_status 0 'the highest revision wins' --compare "${WORK_DIR}"/evidence-*.json --without host-3
+expect_text 'Recover on host-2: it has the highest revision'
+expect_text "Bundle: ${WORK_DIR}/default/host-2"
+echo '{' >"${WORK_DIR}/evidence-bad.json"
+expect_status 78 'an unreadable file prevents a recommendation' --compare "${WORK_DIR}"/evidence-*.json --json
+expect_json '[.host, (.ranking | length), (.problems[0] | contains("not valid JSON"))]' '[null,2,true]'
+expect_status 78 'so does a missing one' --compare "${WORK_DIR}/missing.json"
 
-# --- members vote, and not hosts: with a learner, two of three hosts run and the quorum is lost
-echo container >"${ROOM}/container"
-for host in 1 2 3; do serve "${host}"; done
-again etcdctl put key value
-third=$(etcdctl member list | sed -n 's/^\([0-9a-f]*\),.*host-3,.*/\1/p')
-again etcdctl member remove "${third}"
-end 3
-rm -r -- "${ROOM}/host-3/etcd"
-again etcdctl member add host-3 --learner --peer-urls https://192.168.104.3:2380
-serve 3 --initial-cluster-state existing
-sleep 3
-kill -STOP "${pid[2]}"
-sleep 3
-ends 75 'a paused voter has not said that it has no leader' --limit 5
-says 'host-2, host-3 with no clear answer'
-kill -CONT "${pid[2]}"
-sleep 2
-ends 0 'two voters and a learner' --limit 20
-says 'N=2, quorum 2: host-1, host-2, host-3 with a leader'
-ends 1 'watch.sh: a learner has no vote' --watch-line
-says '2 of 2 voters answer, and 2 are needed;'
-end 2
-sleep 3
-ends 3 'a voter and a learner' --limit 20
-says 'N=2, quorum 2: host-1 answering without a leader; host-3 with no clear answer; host-2 not answering. The quorum is'
+echo '# Usage'
+expect_status 64 'an unknown option' --apply
+expect_status 64 'a file without --compare' evidence.json
+expect_status 64 '--compare without files' --compare
+expect_status 64 'a limit that is not a number' --limit soon
+expect_status 64 'a backup that does not exist' --from missing.tar
+expect_status 0 'help' --help
 
-# --- a user who is not root cannot ask
-chmod 755 "${ROOM}" && chmod 700 "${data}" && chmod 1777 /dev/shm
-setpriv --reuid 65534 --regid 65534 --clear-groups bash "${ROOM}/triage.sh" --host host-1 >"${ROOM}/said" 2>&1
-[[ "$?" == 75 ]]
-ok "$?" 'without root'
-says 'Members are asked with the certificates of this host, which only root can read.'
+echo '# A learner does not vote'
+touch "${WORK_DIR}/running"
+for number in 1 2 3; do start_member "${number}"; done
+wait_for_leader 1 2 3
+retry etcdctl member remove "$(etcdctl member list | sed -n 's/^\([0-9a-f]*\),.*host-3,.*/\1/p')"
+kill_member 3 2>/dev/null
+rm -r -- "${WORK_DIR}/data-3/etcd"
+retry etcdctl member add host-3 --learner --peer-urls https://192.168.104.3:2380
+start_member 3 --initial-cluster-state existing
+wait_for_leader 1 2 3
+kill -STOP "${pids[2]}"
+wait_for_no_leader
+expect_status 75 'a stalled voter is not known to be leaderless' --limit 5
+expect_text 'UNKNOWN  host-2'
+kill -CONT "${pids[2]}"
+wait_for_leader 1 2 3
+expect_status 0 'two voters and a learner' --json
+expect_json '.verdict | [.servers, .quorum]' '[2,2]'
+expect_status 1 'watch.sh counts two voters' --watch-line
+expect_text '2 of 2 voters healthy'
+kill_member 2
+wait_for_no_leader
+expect_status 3 'one voter and a learner'
+expect_text 'Quorum lost: 1 of 2 voting members'
 
-echo "1..${number}"
-echo "triage: $((number - failed)) passed, ${failed} failed"
+chmod 755 "${WORK_DIR}" && chmod 700 "${data}"
+run_as=(setpriv --reuid 65534 --regid 65534 --clear-groups)
+expect_status 75 'without root' --json
+expect_text 'Run triage.sh as root.'
+expect_json .data.state unread
+run_as=()
+
+echo '# Split brain'
+rm -r -- "${WORK_DIR}/data-2/etcd"
+start_member 2 --initial-cluster host-2=https://192.168.104.2:2380
+kill_member 1 && start_member 1 --force-new-cluster
+kill_member 3 2>/dev/null
+wait_for_leader 1 2
+expect_status 78 'two clusters with a leader'
+expect_text 'Split brain'
+kill_member 2
+expect_status 75 'a single voter, as during a recovery'
+expect_text 'recovery may be in progress'
+
+echo "1..${count}"
+echo "triage: $((count - failed)) passed, ${failed} failed"
 ((failed == 0))

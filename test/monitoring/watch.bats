@@ -1,142 +1,238 @@
 #!/usr/bin/env bats
-# watch.sh with etcd, certificates, snapshots and rehearsals in every state. test/monitoring/triage.sh has real members.
+# watch.sh with etcd, certificates, backups and rehearsals in every state. triage.sh runs it against a real etcd.
 
 setup_file() {
   cd "${BATS_TEST_DIRNAME}/../.."
-  node_modules/.bin/tsx test/monitoring/emit.ts generated/three-servers-two-lost/inventory.json "${BATS_FILE_TMPDIR}"
+  node_modules/.bin/tsx test/monitoring/emit.ts "${BATS_FILE_TMPDIR}"
 }
 
 setup() {
   bats_load_library bats-support
   bats_load_library bats-assert
   load watched
-  watched "${BATS_FILE_TMPDIR}" "${BATS_TEST_TMPDIR}"
+  create_watched_host "${BATS_FILE_TMPDIR}/default" "${BATS_TEST_TMPDIR}"
+  wrapper=()
 }
 
-# says STATUS TEXT: the line has the text, and begins with the word for the exit status.
-says() {
-  local words=(OK WARNING CRITICAL UNKNOWN)
-  run bash "${room}/before/watch.sh"
-  assert_equal "${status}" "$1"
+assert_status_line() {
+  local expected="$1" pattern="$2" names=(OK WARNING CRITICAL UNKNOWN)
+  run "${wrapper[@]}" bash "${root}/before/watch.sh"
+  assert_output --regexp "^${names[expected]}: "
+  assert_output --regexp "${pattern}"
+  assert_equal "${status}" "${expected}"
   assert_equal "${#lines[@]}" 1
-  assert_output --partial "$2"
-  assert_equal "${output%%:*}" "${words["$1"]}"
 }
 
-# measures NAME [VALUE]: --metrics has this value, or nothing of that name.
-measures() {
-  local found
-  found=$(bash "${room}/before/watch.sh" --metrics | sed -n "s/^plan_$1{cluster=\"acme\",host=\"host-1\"} //p")
-  assert_equal "$1 ${found}" "$1 ${2:-}"
+# Without a value, the metric must be absent.
+assert_metric() {
+  local name="$1" expected="${2:-}" found
+  found=$(bash "${root}/before/watch.sh" --metrics | sed -n "s/^plan_${name}{cluster=\"acme\",host=\"host-1\"} //p")
+  assert_equal "${name} ${found}" "${name} ${expected}"
 }
 
-@test "a healthy cluster, from any directory, and through triage.sh" {
-  says 0 '3 of 3 voters answer, and 2 are needed; the first certificate ends in 399 d; the newest snapshot is 0 h old; the last'
-  assert_output --partial '| voters=3 needed=2 tolerated=1 snapshot_age='
-  cd "${room}"
+@test "a healthy cluster is OK, with every released metric, also through triage.sh" {
+  assert_status_line 0 '3 of 3 voters healthy; an etcd certificate expires in (399|400) days; last backup 0 hours ago'
+  for name in voters needed tolerated snapshot_age certificate_days rehearsal_age rehearsal_passed; do
+    assert_output --regexp "\|.* ${name}=[0-9]"
+  done
+  cd "${root}"
   run bash triage.sh --watch-line
   assert_success
   assert_output --partial 'OK: 3 of 3 voters'
   run bash triage.sh --metrics
   assert_success
-  assert_line 'plan_etcd_losses_tolerated{cluster="acme",host="host-1"} 1'
-  assert_equal "$(grep -c '^plan_' <<<"${output}")" 10
+  for name in {watch,snapshot,certificate_expiry,rehearsal}_timestamp_seconds {watch,rehearsal}_success \
+    etcd_{has_leader,voters,voters_needed,losses_tolerated}; do
+    assert_line --regexp "^plan_${name}\{cluster=\"acme\",host=\"host-1\"\} [1-9]"
+  done
   refute_output --partial 'secret'
 }
 
-@test "one voter down, also if it is the one of this host: no more may be lost" {
-  are leader leader off
-  says 1 '2 of 3 voters answer, and 2 are needed;'
-  measures etcd_losses_tolerated 0
-  are off leader leader
-  says 1 '2 of 3 voters answer, and 2 are needed;'
-  measures watch_success 1
+@test "warns when one more failure would lose quorum, even if the local member is the one that is down" {
+  set_states leader leader off
+  assert_status_line 1 '2 of 3 voters healthy, one more failure would lose quorum;'
+  assert_metric etcd_losses_tolerated 0
+  set_states off leader leader
+  assert_status_line 1 '2 of 3 voters healthy'
+  assert_metric watch_success 1
 }
 
-@test "a learner does not vote: with two voters none may be lost" {
-  members '' '' '"isLearner":true,'
-  says 1 '2 of 2 voters answer, and 2 are needed;'
-  measures etcd_voters 2
+@test "a learner does not count as a voter" {
+  set_members voter voter learner
+  assert_status_line 1 '2 of 2 voters healthy'
+  assert_metric etcd_voters 2
 }
 
-@test "the quorum is lost: the member of this host says so, or has found no leader since its start" {
-  are leaderless off off
-  says 2 'etcd has no leader'
-  are starting off off
-  says 2 'etcd has no leader'
-  measures etcd_has_leader 0
-  measures etcd_voters 3
-  measures etcd_losses_tolerated
+@test "a member that the bundle does not know is reported, and its vote counts" {
+  set_members voter voter voter voter
+  set_states leader leader leader leader
+  assert_status_line 1 'unknown to this bundle \(host-4\).*4 of 4 voters healthy;'
+  assert_metric etcd_unknown_members 1
 }
 
-@test "no clear answer is no loss: nobody answers, or one is too slow, or who votes is not known" {
-  are off off off
-  says 3 'no clear answer from etcd'
-  measures etcd_has_leader
-  measures etcd_voters
-  measures watch_success 0
-  are slow off off
-  says 3 'no clear answer from etcd'
-  measures etcd_has_leader
-  are leader leader leader
-  echo 'Internal Server Error' >"${room}/members"
-  says 3 'no clear answer from etcd'
-  measures etcd_has_leader 1
+@test "a lost quorum is critical, also after the member has restarted" {
+  set_states leaderless off off
+  assert_status_line 2 'etcd has no leader'
+  set_states starting off off
+  assert_status_line 2 'etcd has no leader'
+  assert_metric etcd_has_leader 0
+  assert_metric etcd_voters 3
+  assert_metric etcd_losses_tolerated
 }
 
-@test "a certificate that ends soon, one that ends after 2050, and one that cannot be read" {
-  certify 20
-  says 1 'the first certificate ends in 19 d'
-  certify 5
-  says 2 'the first certificate ends in 4 d'
-  certify 20000
-  says 0 'the first certificate ends in 19999 d'
-  cp -- "${data}/certificates/etcd-user.crt" "${data}/certificates/ca.crt"
-  certify 20
-  says 1 'the first certificate ends in 19 d'
+@test "an inconclusive probe is unknown, not a lost quorum" {
+  for states in 'off off off' 'slow off off' 'starting starting off'; do
+    # shellcheck disable=SC2086  # one word for each member
+    set_states ${states}
+    assert_status_line 3 'could not determine the state of etcd'
+    assert_metric etcd_has_leader
+  done
+  set_states leader leader leader
+  echo 'Internal Server Error' >"${root}/members"
+  assert_status_line 3 'could not determine the state of etcd'
+  assert_metric etcd_has_leader 1
+  assert_metric etcd_voters
+  assert_metric etcd_unknown_members
+  assert_metric watch_success 0
+}
+
+@test "etcd near its quota, with an alarm, and with neither readable" {
+  set_database_size 7.5e+09
+  assert_status_line 1 'etcd uses 87% of its quota'
+  assert_metric etcd_quota_bytes 8589934592
+  echo '{"health":"false","reason":"ALARM NOSPACE"}' >"${root}/alarm"
+  assert_status_line 2 'NOSPACE alarm'
+  assert_metric etcd_alarm_active 1
+  truncate -s 0 "${root}/alarm" "${root}/metrics"
+  assert_status_line 3 'could not read the etcd alarms; could not read the etcd quota'
+  assert_metric etcd_alarm_active
+}
+
+@test "certificates that expire soon, after 2050, or cannot be read" {
+  ln -s /bin/false "${root}/bin/base64" # that of uutils rejects concatenated certificates
+  issue_certificate 5
+  assert_status_line 2 'expires in [45] days'
+  issue_certificate 20000
+  assert_status_line 0 'expires in (19999|20000) days'
+  issue_certificate 20 "${data}/certificates/ca"
+  assert_status_line 1 'expires in (19|20) days'
   head -n 2 "${data}/certificates/ca.crt" >"${data}/certificates/etcd-server.crt"
-  says 3 'a certificate cannot be read'
-  measures certificate_expiry_timestamp_seconds
+  assert_status_line 3 'could not read an etcd certificate'
+  assert_metric certificate_expiry_timestamp_seconds
 }
 
-@test "an old snapshot next to an older one, and none" {
-  touch -d '3 days ago' "${data}"/plan-recovery/snapshots/*.db
+@test "the API's client certificate, and the one that it serves" {
+  install_bundle "${BATS_FILE_TMPDIR}/https"
+  for name in ca client server; do issue_certificate 400 "${root}/etc/${name}"; done
+  cat >"${root}/with-api" <<END
+ip link set lo up && ip address add 192.168.104.1/32 dev lo
+openssl s_server -www -accept 3000 -cert ${root}/etc/server.crt -key ${root}/etc/server.key &>/dev/null &
+until ! kill -0 \$! || : </dev/tcp/192.168.104.1/3000; do sleep 0.05; done 2>/dev/null
+"\$@"
+END
+  wrapper=(timeout 60 unshare --map-root-user --net --pid --fork --kill-child bash "${root}/with-api")
+  assert_status_line 0 'an API certificate expires in (399|400) days'
+  issue_certificate 20 "${root}/etc/client"
+  assert_status_line 1 'an API certificate expires in (19|20) days'
+  issue_certificate 5 "${root}/etc/server"
+  assert_status_line 2 'an API certificate expires in [45] days'
+  rm "${root}/etc/server.crt"
+  assert_status_line 3 'could not read the certificate of https://192.168.104.1:3000'
+  set_states off leader leader
+  assert_status_line 1 'an API certificate expires in (19|20) days'
+}
+
+@test "snapshots of earlier releases count as backups" {
+  touch -d '73 hours ago' "${data}"/plan-recovery/snapshots/*.db
   touch -d '9 days ago' "${data}/plan-recovery/snapshots/z.db"
-  says 1 'the newest snapshot is 72 h old'
+  assert_status_line 1 'last backup 3 days ago'
   rm -- "${data}"/plan-recovery/snapshots/*.db
-  says 1 'there is no snapshot'
-  measures snapshot_timestamp_seconds
-  measures watch_success 1
+  assert_status_line 1 'no backup found'
+  assert_metric snapshot_timestamp_seconds
+  assert_metric watch_success 1
 }
 
-@test "a rehearsal that failed, an old one, and none" {
-  rehearsed failed '1 hour ago'
-  says 1 'the last rehearsal failed 0 d ago'
-  measures rehearsal_success 0
-  rehearsed passed '15 days ago'
-  says 1 'the last rehearsal passed 15 d ago'
+@test "an archive that is recent, incomplete, dated in the future, or deleted" {
+  touch "${root}/a b.tar"
+  write_status backup '1 hour ago' "file ${root}/a b.tar" 'complete yes'
+  assert_status_line 0 'last backup 1 hour ago'
+  write_status backup now "file ${root}/a b.tar" 'complete no'
+  assert_status_line 1 'the last backup is incomplete'
+  write_status backup 'next year' "file ${root}/a b.tar" 'complete yes'
+  assert_status_line 1 'dated in the future'
+  assert_metric snapshot_timestamp_seconds
+  write_status backup now "file ${root}/deleted.tar" 'complete yes'
+  assert_status_line 1 'no backup found'
+}
+
+@test "an hourly off-host copy that is missing, old, or recent" {
+  install_bundle "${BATS_FILE_TMPDIR}/off-host"
+  assert_status_line 1 'no off-host copy found'
+  write_status off-host-copy '4 hours ago'
+  assert_status_line 1 'last off-host copy 4 hours ago'
+  write_status off-host-copy '2 hours ago'
+  assert_status_line 0 'off_host_copy_age=72'
+}
+
+@test "a rehearsal that failed, is old, or is missing" {
+  write_status rehearsal '1 hour ago' 'result failed'
+  assert_status_line 1 'the last rehearsal failed'
+  assert_metric rehearsal_success 0
+  write_status rehearsal '361 hours ago' 'result passed'
+  assert_status_line 1 'last rehearsal 15 days ago'
   rm -- "${data}/plan-recovery/rehearsal"
-  says 1 'there is no rehearsal'
-  measures rehearsal_success
+  assert_status_line 1 'no rehearsal found'
+  assert_metric rehearsal_success
 }
 
-@test "the worst comes first: a leader that is missing, then what is not known, then the rest" {
-  certify 20
-  are slow off off
-  says 3 'UNKNOWN: no clear answer from etcd: run triage.sh; the first certificate ends in 19 d; the newest'
-  are leaderless off off
-  says 2 'CRITICAL: etcd has no leader: run triage.sh; the first certificate'
+@test "a stack file that pins a node that no longer exists" {
+  install_bundle "${BATS_FILE_TMPDIR}/stack-file"
+  assert_status_line 0 'voters healthy'
+  printf '%s\n' '- node.id==abc # was node.id==old' "- 'node.id == def'" >"${root}/etc/stack.yaml"
+  assert_status_line 3 'could not list the Swarm nodes'
+  echo '{"Swarm":{"LocalNodeState":"active","ControlAvailable":false}}' >"${root}/docker-info"
+  assert_status_line 0 'voters healthy'
+  assert_metric stack_stale_nodes
+  printf '%s\n' abc defg >"${root}/docker-node"
+  assert_status_line 1 'pins nodes that no longer exist \(def\)'
+  assert_metric stack_stale_nodes 1
+  echo def >>"${root}/docker-node"
+  assert_status_line 0 'voters healthy'
 }
 
-@test "another machine, a wrong option, help" {
-  this_is host-9
-  says 3 'no data of acme can be read here'
-  run bash "${room}/before/watch.sh" --metrics
+@test "a systemd server without the start guard" {
+  install_bundle "${BATS_FILE_TMPDIR}/systemd"
+  assert_status_line 1 'the start guard is not installed'
+  install -D /dev/stdin "${root}/etc/systemd/system/pgedge-control-plane.service.d/plan-start-guard.conf" <<<'[Service]'
+  assert_status_line 0 'voters healthy'
+  assert_metric start_guard_installed 1
+}
+
+@test "the runbook's cron line writes a readable file under umask 077" {
+  command=$(sed -n "s#/TEXTFILES#${root}#; s#/BUNDLE#${root}#; s/^\* \* \* \* \* root //p" \
+    "${BATS_TEST_DIRNAME}/../../templates/runbook.md.hbs")
+  env -i PATH=/usr/bin:/bin sh -c "umask 077; ${command}"
+  assert_equal "$(stat -c %a "${root}/plan.prom")" 644
+  grep -q '^plan_watch_success.* 1$' "${root}/plan.prom"
+}
+
+@test "the worst result comes first" {
+  issue_certificate 20
+  set_states slow off off
+  assert_status_line 3 'run triage.sh; an etcd certificate expires in .. days; last backup'
+  set_states leaderless off off
+  assert_status_line 2 ': etcd has no leader: run triage.sh; an etcd certificate'
+}
+
+@test "another machine, an unknown option, and --help" {
+  set_host host-9
+  assert_status_line 3 'cannot read a data directory of cluster acme'
+  run bash "${root}/before/watch.sh" --metrics
   assert_failure 3
-  run bash "${room}/before/watch.sh" --apply
+  run bash "${root}/before/watch.sh" --apply
   assert_failure 3
   assert_output 'UNKNOWN: unknown argument --apply. See watch.sh --help'
-  run bash "${room}/before/watch.sh" --help
+  run bash "${root}/before/watch.sh" --help
   assert_success
-  assert_line --partial 'Exit status, as of a Nagios plugin'
+  assert_line --partial 'Nagios plugin'
 }

@@ -1,62 +1,75 @@
 # shellcheck shell=bash
-# A host on which watch.sh runs, with a curl that answers as the members of a cluster of three would.
+# A host for watch.sh to run on, with fakes of curl (a three-member etcd) and docker.
 
-# watched BUNDLE ROOM: the scripts of the bundle in a room where all is well.
-watched() {
-  local script
-  room="$2" data="$2/data"
-  mkdir -p "${room}"/{bin,before} "${data}/certificates" "${data}/plan-recovery/snapshots"
-  for script in triage.sh before/watch.sh; do
-    sed "s#PATH='#PATH='${room}/bin:#; s#/data/pgedge/control-plane#${data}#" "$1/${script}" >"${room}/${script}"
-  done
-  sed "s#ROOM#${room}#" >"${room}/bin/curl" <<'CURL'
+# Copies the scripts of a bundle to a directory that stands in for a healthy host.
+create_watched_host() {
+  local bundle="$1"
+  root="$2" data="$2/data"
+  mkdir -p "${root}"/{bin,before,etc} "${data}/certificates" "${data}/plan-recovery/snapshots"
+  install_bundle "${bundle}"
+  cat >"${root}/bin/curl" <<'CURL'
 #!/usr/bin/env bash
-for url in "$@"; do
-  if [[ "${url}" != https:* ]]; then continue; fi
-  member="${url#https://192.168.104.}" seconds=0.012345 answer=''
-  case "$(<"ROOM/host-${member%%:*}") ${url}" in
-    leader\ */health*) answer='{"health":"true","reason":""}' ;;
-    leaderless\ */health*) answer='{"health":"false","reason":"RAFT NO LEADER"}' ;;
-    slow\ */health*) ;;
-    off\ * | starting\ */health*) seconds=0.000000 ;;
-    *) answer=$(<ROOM/members)$'\n' ;; # as etcd does
-  esac
-  echo "${answer} ${seconds} ${url}"
-done
+cd "${0%/bin/curl}"
+url="${*: -1}" handshake=0.012345 status=0
+member="${url#https://192.168.104.}"
+case "$(<"host-${member%%:*}") ${url}" in
+  off\ * | starting\ *:2379/*) handshake=0.000000 status=7 ;;
+  slow\ *:2379/*) status=28 ;;
+  leader\ *serializable*) cat alarm 2>/dev/null || printf '{"health":"true","reason":""}' ;;
+  leader\ */health*) printf '{"health":"true","reason":""}' ;;
+  leaderless\ */health*) printf '{"health":"false","reason":"RAFT NO LEADER"}\n' ;;
+  *) cat "${url##*/}" ;;
+esac
+[[ "$*" != *time_appconnect* ]] || printf ' %s' "${handshake}"
+exit "${status}"
 CURL
-  chmod +x "${room}/bin/curl"
-  members '' '' ''
-  are leader leader leader
-  this_is host-1
-  certify 400
+  printf '%s\n' '#!/usr/bin/env bash' "cat \"${root}/docker-\$1\"" >"${root}/bin/docker"
+  chmod +x "${root}"/bin/*
+  set_members voter voter voter
+  set_states leader leader leader
+  set_database_size 20480
+  set_host host-1
+  issue_certificate 400
   touch "${data}/plan-recovery/snapshots/20260101T000000Z.db"
-  rehearsed passed now
+  write_status rehearsal now 'result passed'
 }
 
-members() { # for each member '' or '"isLearner":true,', as etcd writes it
-  local ids=(7152236860975373828 11338020468571906854 14510803984808374250) host list=''
-  for host in 1 2 3; do
-    list+="{\"id\":${ids[host - 1]},\"peerURLs\":[\"https://192.168.104.${host}:2380\"],${!host}\"name\":\"host-${host}\","
-    list+="\"clientURLs\":[\"https://192.168.104.${host}:2379\"]},"
+install_bundle() {
+  local bundle="$1" script
+  for script in triage.sh before/watch.sh; do
+    sed -E "s# PATH='# PATH='${root}/bin:#; s#/etc/#${root}/etc/#g
+      s#/data/pgedge/control-plane#${data}#" "${bundle}/${script}" >"${root}/${script}"
   done
-  echo "[${list%,}]" >"${room}/members"
 }
 
-are() { # STATE...: of each member leader, leaderless, starting without a leader, slow, or off
-  echo "$1" >"${room}/host-1"
-  echo "$2" >"${room}/host-2"
-  echo "$3" >"${room}/host-3"
+# Takes "voter" or "learner" for each member.
+set_members() {
+  jq -nc '$ARGS.positional | to_entries | map((.key + 1) as $n | {id: $n, peerURLs: ["https://192.168.104.\($n):2380"]}
+    + (if .value == "learner" then {isLearner: true} else {} end)
+    + {name: "host-\($n)", clientURLs: ["https://192.168.104.\($n):2379"]})' --args "$@" >"${root}/members"
 }
 
-this_is() { echo "{\"etcd_username\":\"host-$1\",\"etcd_password\":\"secret\"}" >"${data}/generated.config.json"; }
-
-certify() { # DAYS
-  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout /dev/null -subj /CN=ca \
-    -days "$1" -out "${data}/certificates/etcd-user.crt" 2>/dev/null
+# Takes leader, leaderless, starting (restarted without a leader), slow or off for each member.
+set_states() {
+  local number
+  for ((number = 1; number <= $#; number++)); do echo "${!number}" >"${root}/host-${number}"; done
 }
 
-rehearsed() { # RESULT TIME
-  local at
-  at=$(date -d "$2" +%s)
-  printf '%s\n' "time ${at}" "result $1" 'snapshot x.db' 'revision 7' 'seconds 9' >"${data}/plan-recovery/rehearsal"
+set_database_size() {
+  printf '%s\n' "etcd_mvcc_db_total_size_in_bytes $1" 'etcd_server_quota_backend_bytes 8.589934592e+09' >"${root}/metrics"
+}
+
+set_host() { echo "{\"etcd_username\":\"host-$1\",\"etcd_password\":\"secret\"}" >"${data}/generated.config.json"; }
+
+# One second later it has a whole day less left, so tests accept both numbers.
+issue_certificate() {
+  local days="$1" name="${2:-${data}/certificates/etcd-user}"
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout "${name}.key" -subj /CN=ca \
+    -days "${days}" -out "${name}.crt" 2>/dev/null
+}
+
+write_status() {
+  local name="$1" timestamp
+  timestamp=$(date -d "$2" +%s)
+  printf '%s\n' "time ${timestamp}" "${@:3}" >"${data}/plan-recovery/${name}"
 }

@@ -103,7 +103,7 @@ test.each<readonly [string, Readonly<Record<string, unknown>>, RegExp]>([
 
 test('it covers quorum, fencing, rollback and checksums', () => {
   const text = runbook(mixed);
-  expect(text).toContain('N=5, quorum 3; lost 4, alive 1 < 3: lost');
+  expect(text).toContain('Quorum lost: 1 of 5 servers is up');
   expect(text).toContain('- [ ] s-4 (10.0.1.4) is down: keep it off or disconnected');
   expect(text).toContain('run its script in `undo/`');
   expect(text).toContain('sha256sum --quiet --ignore-missing -c SHA256SUMS');

@@ -7,7 +7,8 @@ import { loadTemplates, sh } from '../../../compiler/emit/templates.ts';
 const templates = loadTemplates();
 
 test.each(['swarm', 'systemd'] as const)('no %s function has two definitions', (orchestrator) => {
-  const names = parseFunctions(templates.library[orchestrator]).map(({ name }) => name);
+  const source = templates.library[orchestrator] + templates.monitoringLibrary;
+  const names = parseFunctions(source).map(({ name }) => name);
   expect(names.filter((name, index) => names.indexOf(name) !== index)).toEqual([]);
 });
 
@@ -18,7 +19,7 @@ describe('placeholders', () => {
     ['triage', ['sh']],
     ['runbook', ['inline']],
     ['runbookPage', ['css', 'section']],
-    ['choice', []],
+    ['choice', ['inline']],
     ['review', []],
   ] as const)('%s: no triple-stash, helpers %j', (name, known) => {
     const helpers: string[] = [];

@@ -1,4 +1,4 @@
-// A few words -> evidence as triage.sh prints it.
+// Builds evidence in the format of triage.sh --json.
 
 import type { Evidence } from '../../../compiler/evidence/schema.ts';
 

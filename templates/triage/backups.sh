@@ -1,0 +1,63 @@
+# The backups that triage.sh offers as restore sources.
+
+# Checks the backups named by --from and the inventory, the newest local ones, and snapshots of earlier recoveries.
+start_backup_checks() {
+  local listing file count=0
+  local -a newest
+  local -A seen=()
+  listing=$(list_backup_files)
+  mapfile -t -n 10 newest <<<"${listing}"
+  for file in "${OPTIONS[--from]:-}" "${PLANNED_BACKUP}" "${newest[@]}" "${DATA_DIR}"/plan-recovery/*/snapshot.db; do
+    if [[ ! -f "${file}" || -n "${seen["${file}"]:-}" ]]; then continue; fi
+    seen["${file}"]='yes'
+    count=$((count + 1))
+    start_check "snapshot.${count}" "backup ${file} is intact" check_backup_file "${file}" "${count}"
+  done
+}
+
+get_backup_kind() {
+  local file="$1"
+  local format size
+  format=$(get_backup_format "${file}")
+  size=$(stat -L -c %s -- "${file}")
+  if [[ "${format}" != 'snapshot' ]]; then
+    echo "${format}"
+  elif ((size % 512 == 0)); then
+    echo raw
+  else
+    echo saved
+  fi
+}
+
+check_backup_file() {
+  local file="$1" number="$2"
+  local directory="${SCRATCH}/backup.${number}" status=0 kind manifest backup_ca own_ca
+  printf 'path %s\n' "${file}"
+  stat -L -c $'bytes %s\nmodified %Y' -- "${file}"
+  kind=$(get_backup_kind "${file}")
+  echo "kind ${kind}"
+  if [[ "${kind}" == 'archive' ]] && manifest=$(tar -xOf "${file}" --occurrence manifest.json); then
+    echo "manifest ${manifest//$'\n'/}"
+  fi
+
+  # One at a time, so that the first is verified even if the time runs out.
+  while ((number > 1)) && [[ ! -e "${SCRATCH}/probes/snapshot.$((number - 1)).status" ]]; do sleep 0.1; done
+  if is_one_of "${kind}" saved raw; then require_etcd_tools 'etcdutl'; fi
+  open_backup "${file}" "${directory}" & # in a condition, errexit would not apply to it
+  wait "$!" || status="$?"
+  if ((status == 78)) && [[ "${kind}" == 'saved' ]] && ! has_valid_trailer "${file}"; then
+    echo 'checksum bad'
+  elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # there, the key may be at fault
+    echo 'kind broken'
+  fi
+  if ((status != 0)); then exit "${status}"; fi
+
+  manifest=$(<"${directory}/manifest.json")
+  echo "manifest ${manifest//$'\n'/}"
+  if [[ "${kind}" != 'raw' ]]; then echo 'checksum good'; fi
+  backup_ca=$(jq -r .ca <<<"${manifest}")
+  if own_ca=$(get_ca_fingerprint certificates/ca.crt) && [[ "${own_ca}" != "${backup_ca}" ]]; then
+    die 78 "${file} belongs to a cluster with another CA" 'use a backup of this cluster'
+  fi
+  echo "ca \"${backup_ca}\""
+}

@@ -1,0 +1,107 @@
+# Turns the output of the probes into the facts of evidence/1. A value that no probe reported stays null.
+# Input: "PROBE:LINE" lines. The functions below take an object with the lines of each probe.
+
+def read_probes:
+  reduce (inputs | rtrimstr("\r") | capture("^(?<probe>[^:]+):(?<text>.*)")) as $line ({}; .[$line.probe] += [$line.text]);
+def parse_value: . as $text | [fromjson?] | if length == 0 then $text else .[0] end;
+def pairs($probe): .[$probe][]? | capture("^(?<key>[\\w.-]+) (?<value>.+)") | .value |= parse_value;
+def fields($probe): [pairs($probe)] | from_entries;
+def bodies($probe): .[$probe][]? | select(test("^[\\[{]")) | parse_value;
+def first_match($probe; $pattern): [.[$probe][]? | match($pattern; "i").captures[0].string][0];
+def cluster_id($probe): first_match($probe; "^x-etcd-cluster-id: ([0-9a-f]+)");
+def exit_status($probe): .[$probe + ".status"][0] | if . == null then null else tonumber end;
+def timed_out($probe): exit_status($probe) | IN(null, 28, 124);
+def known: with_entries(select(.value != null));
+
+def api_state($probe):
+  fields($probe) as $result
+  | {apiPort: $result.port, api: (
+      if $result.port != "open" then null
+      elif $result.http | tostring | test("^[1-5]") then $result.http | tostring
+      elif timed_out($probe) then "timeout"
+      else "failed" end)};
+
+def clock_gap($probe):
+  [(first_match($probe; "^date: (.*) GMT") | strings | strptime("%a, %d %b %Y %H:%M:%S") | mktime)
+    - (fields($probe).received | numbers) | fabs][0];
+
+# A learner keeps naming a leader that is gone, so only a successful read proves quorum.
+def member_state($row; $api):
+  fields("client.\($row)").port as $client_port | fields("peer.\($row)") as $peer | fields("metrics.\($row)") as $metrics
+  | [bodies("client.\($row)") | objects] as [$health, $member_list]
+  | [bodies("peer.\($row)") | arrays] as [$members]
+  | [$client_port, $peer.port, $api.apiPort] as $ports
+  | ($metrics | {memberId, raftIndex, committed, keys, databaseBytes}) + {
+      etcd: (if $api.api == "200" or $health.health == "true" then "leader"
+        elif $metrics.hasLeader == 1 then "unsettled"
+        elif $metrics.hasLeader == 0 or $health.reason == "RAFT NO LEADER" then "no-leader"
+        elif $members != null then "peer-only"
+        elif any($ports[]; . == null) then "none"
+        elif all($ports[]; . == "unreachable") then "silent"
+        elif all($ports[]; . != "open") or $api.api == "409" then "closed"
+        elif $has_certificates | not then "unasked"
+        elif timed_out("client.\($row)") then "mute"
+        else "broken" end),
+      detail: first_match("client.\($row)"; "^(curl: .*)"),
+      peerPort: $peer.port,
+      clusterId: cluster_id("peer.\($row)"),
+      revision: ($metrics.revision // $peer.revision),
+      raftTerm: [$member_list.header.raft_term | values | tonumber][0],
+      clockGap: clock_gap("client.\($row)"),
+      voters: (if $members == null then null else [$members[] | select(.isLearner | not) | .name // ""] end)
+    };
+
+# A member that responds only to peers has either restarted without a leader or is stalled. It counts as leaderless
+# only if too few members respond to elect one.
+def resolve_peer_only:
+  ([.[] | select(.etcd | IN(null, "silent", "closed") | not).id] | unique) as $responding
+  | map(if .etcd != "peer-only" then .
+      elif (.voters - $responding | length) * 2 >= (.voters | length) then .etcd = "no-leader"
+      else .etcd = "mute" end);
+
+# Lists the hosts in inventory order. The most informative address speaks for each.
+def read_hosts:
+  {leader: 0, "no-leader": 1, unsettled: 2, unasked: 3, broken: 4, mute: 5, none: 6, closed: 7, silent: 8} as $rank
+  | [(.endpoints | keys[]) as $row | (.endpoints[$row] | split(" ")) as [$id, $mode, $service, $address]
+      | api_state("api.\($row)") as $api
+      | {$row, $id, $mode, $service, $address} + $api + if $mode == "server" then member_state($row; $api) else {} end]
+  | resolve_peer_only | group_by(.id)
+  | map(sort_by($rank[.etcd // "none"], .apiPort != "open")[0] + {addresses: map(del(.row, .id, .mode, .service, .voters))})
+  | sort_by(.row);
+
+def read_local_data($own):
+  fields("data") as $files
+  | if $own.mode == "client" then {state: "client"}
+    elif $own.revision != null then
+      $files + ($own | {state: "running", revision, raftIndex, raftTerm, committed, keys, clusterId, memberId})
+    elif $files.inUse != false or ($own.etcd | IN("silent", "closed") | not) then $files + {state: "unread"}
+    elif $files.database == "absent" then $files + {state: "absent"}
+    elif exit_status("deep") == 0 then
+      $files + (fields("deep") | {state: "copy", revision, keys, memberId}) + {clusterId: cluster_id("deep")}
+    else $files + {state: "stopped"} end;
+
+def read_backups:
+  [([keys[] | capture("^snapshot[.](?<number>[0-9]+)$").number | tonumber] | sort[]) as $number
+    | fields("snapshot.\($number)") | [.manifest | objects] as [$manifest]
+    | {path, bytes, kind, checksum, ca, written: [$manifest.created, .modified | numbers | todate][0]}
+      + ($manifest | {revision, keys, storage: .storageVersion})];
+
+def read_certificates:
+  fields("certificates") | {ca: .fingerprint, until: ({ca, "etcd-user", "etcd-server"} | known | map_values(todate))};
+
+def read_checks:
+  [(keys[] | select(endswith(".claim")) | rtrimstr(".claim")) as $name
+    | {$name, claim: .[$name + ".claim"][0], status: exit_status($name), last_line: (.[$name] // [] | last),
+       error: first_match($name; "^[0-9:]+ +ERROR: (.*)"), fix: first_match($name; "^[0-9:]+ +Fix: (.*)")}];
+
+def read_facts:
+  read_hosts as $hosts | ($hosts[] | select(.id == $host)) as $own
+  | {
+      $hosts, $own, data: read_local_data($own), snapshots: read_backups, certificates: read_certificates,
+      checks: read_checks, service_state: fields("controlPlane").state, is_misconfigured: (exit_status("service") == 78),
+      tools: (fields("tools") | map_values({state: .})), has_all_tool_results: (exit_status("tools") == 0),
+      services: (fields("services") | with_entries(select(.key | IN($hosts[].service)))),
+      recoveries: [pairs("recoveries") | {folder: .key, state: .value}],
+      # The probes of an orchestrator print their part of the evidence themselves.
+      extra: (reduce (pairs(keys[]) | select(.key == "evidence").value | objects) as $part ({}; . * $part))
+    };

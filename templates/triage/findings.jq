@@ -1,0 +1,84 @@
+# Describes the facts for an operator, and assembles the evidence.
+
+def finding($level; $about; $what): {$level, $about, $what};
+def host_label: "\(.id) (\(if .id == $host then "this host" else .address end))";
+
+def server_finding($verdict):
+  {
+    leader: ["ok", "has a leader"],
+    "no-leader": ["problem", "is running without a leader"],
+    closed: ["problem", "is up, but etcd is not listening"],
+    silent: ["problem", "is unreachable"],
+    mute: ["unknown", "accepts connections, but did not report its health within \($limit) s"],
+    none: ["unknown", "could not be probed within \($limit) s"],
+    unsettled: ["unknown", "names a leader, but cannot serve reads"],
+    unasked: ["unknown", "is listening, but cannot be queried without certificates"],
+    broken: ["unknown", "could not be queried: \(.detail // "no usable response on the etcd client port")"]
+  }[.etcd] as [$level, $state]
+  | finding($level; "hosts"; "\(host_label) \($state)" + if .revision then ", at revision \(.revision)" else "" end)
+    + if .etcd == "closed" and .api != "409" and .id != $host and $verdict.state == "lost" then
+        {remedy: "if its data is intact, start it before you decide to recover"} else {} end;
+
+def clock_finding:
+  select(.clockGap != null and .clockGap > 30)
+  | finding("problem"; "clocks"; "the clocks of \($host) and \(.id) differ by \(.clockGap) s")
+    + {expected: "at most 30 s", found: "\(.clockGap) s", remedy: "synchronize them, for example with chronyc makestep"};
+
+def membership_finding:
+  select(unknown_voters != [])
+  | finding("problem"; "hosts"; "voting members missing from the inventory: \(unknown_voters | join(", "))")
+    + {expected: servers | join(", "), found: voter_lists[0] | join(", "), remedy: "update the inventory and recompile"};
+
+def service_finding:
+  if .service_state == "running" then finding("ok"; "controlPlane"; "the local Control Plane is running")
+  elif .service_state == "stopped" then finding("problem"; "controlPlane"; "the local Control Plane is not running")
+  else finding("unknown"; "controlPlane"; "could not determine whether the local Control Plane is running") end;
+
+def data_finding:
+  "last write \(.lastWrite // "unknown")" as $last_write
+  | if .revision != null then finding("ok"; "data"; "the local etcd data is at revision \(.revision), \($last_write)")
+    elif .state == "stopped" then finding("note"; "data"; "the local member is stopped, \($last_write)")
+      + {remedy: "to read its revision, run triage.sh --deep"}
+    elif .state == "absent" then finding("problem"; "data"; "this host has no etcd data")
+    elif .state == "unread" then finding("unknown"; "data"; "could not read the local etcd revision")
+      + {remedy: "run triage.sh --limit 10 as root"}
+    else empty end;
+
+def tool_findings:
+  (.tools | to_entries[] | select(.value.state != "ok")
+    | (.key | startswith("etcd")) as $is_etcd | (.key + if $is_etcd then " 3.6" else "" end) as $expected
+    | finding("problem"; "tools"; "\($expected) is not installed") + {$expected, found: .value.state}
+      + if $is_etcd then {remedy: "get it from https://github.com/etcd-io/etcd/releases"} else {} end),
+  (select(.has_all_tool_results | not) | finding("unknown"; "tools"; "could not check the tools within \($limit) s"));
+
+def recovery_finding:
+  select(.state | IN("returned", "closed", "undone") | not)
+  | finding("note"; "recoveries"; "recovery \(.folder) is unfinished on this host") + {remedy: "bash recover.sh --status"};
+
+# Only status 78 disproves a claim. Any other failure leaves it open.
+def check_finding:
+  (.name | split(".")[0]) as $about
+  | if .status == 0 then finding("ok"; $about; .claim)
+    elif .status == 78 then finding("problem"; $about; .error) + {remedy: .fix}
+    elif .status == null then finding("unknown"; $about; "timed out verifying that \(.claim)") + {remedy: "add --limit 60"}
+    else finding("unknown"; $about; "could not verify that \(.claim): \(.error // .last_line // "status \(.status)")")
+      + {remedy: .fix} end;
+
+# Backups are verified in turn, so all but the first that timed out were never reached.
+def reportable_checks:
+  . - (map(select(.status == null and (.name | startswith("snapshot.")))) | sort_by(.name | length, .) | .[1:]);
+
+read_probes | read_facts | verdict as $verdict
+| {
+    format: "evidence/1", time: (now | todate), $cluster, $inventory, $host,
+    machine: {name: $hostname, $bash, root: $is_root}, $verdict,
+    hosts: (.hosts | map({(.id): del(.row, .id, .service, .address, .peerPort, .voters)}) | add),
+    data, certificates, tools, services, snapshots, recoveries,
+    unanswered: [.checks[] | select(.status == null).name],
+    findings: [
+      (.hosts[] | select(.mode == "server") | server_finding($verdict), clock_finding), membership_finding, service_finding,
+      (.data | data_finding), tool_findings, (.recoveries[] | recovery_finding), (.checks | reportable_checks[] | check_finding)
+      | .what |= gsub("[[:cntrl:]]"; " ")
+    ]
+  } + .extra
+| del(.. | nulls)

@@ -1,0 +1,137 @@
+# The probes of triage.sh on the local host. They print "KEY VALUE" lines, which facts.jq reads.
+
+# Sets the variables that describe this host, and changes to its data directory.
+load_local_host() {
+  local row
+  row=$(get_local_endpoint)
+  read -r _ MODE SERVICE ADDRESS API_URL _ _ DATA_DIR <<<"${row}"
+  cd -P -- "${DATA_DIR}" 2>/dev/null || cd -- "${SCRATCH}"
+  load_credentials "${DATA_DIR}" || true # the certificates are enough
+}
+
+start_data_probes() {
+  start_probe recoveries collect_recoveries
+  if [[ "${MODE}" == 'client' ]]; then return; fi
+  start_probe data collect_data_files
+  if [[ -d certificates ]]; then start_check certificates 'the etcd certificates are valid' check_certificates; fi
+  start_backup_checks
+}
+
+collect_service_state() {
+  local field="$1"
+  local state
+  state=$(get_service_state)
+  echo "state ${state}"
+  printf 'evidence {"controlPlane": {"%s": "%s"}}\n' "${field}" "${state/stopped/gone}"
+}
+
+collect_tools() {
+  local name
+  local -a etcd_tools=('etcdctl')
+  if [[ "${MODE}" == 'server' ]]; then etcd_tools+=('etcd' 'etcdutl'); fi
+  for name in "$@" "${etcd_tools[@]}"; do
+    if ! type -P "${name}" >/dev/null; then
+      echo "${name} missing"
+    elif is_one_of "${name}" "${etcd_tools[@]}" && ! (require_etcd_tools "${name}") 3>/dev/null; then
+      echo "${name} unusable"
+    else
+      echo "${name} ok"
+    fi
+  done
+}
+
+check_certificates() {
+  local fingerprint name expiry
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+  echo "fingerprint \"${fingerprint}\""
+  for name in ca etcd-user etcd-server; do
+    if expiry=$(get_earliest_expiry "certificates/${name}.crt"); then echo "${name} ${expiry}"; fi
+  done
+  require_valid_certificates certificates
+}
+
+# Reads only file metadata, because a running etcd holds the database.
+collect_data_files() {
+  local database='etcd/member/snap/db' lock_status=0
+  local -a logs=(etcd/member/wal/*.wal) raft_snapshots=(etcd/member/snap/*.snap)
+  if [[ ! -f "${database}" ]]; then
+    printf '%s\n' 'database absent' 'inUse false'
+    return
+  fi
+  echo 'database file'
+  flock --shared --nonblock --conflict-exit-code 75 "${database}" true || lock_status="$?"
+  if ((lock_status == 0)); then echo 'inUse false'; elif ((lock_status == 75)); then echo 'inUse true'; fi
+  date -u -r "${database}" '+lastWrite %FT%TZ'
+  stat -L -c 'databaseBytes %s' "${database}"
+  if [[ "${logs[-1]}" =~ -([0-9a-f]{16})\.wal$ ]]; then # named after the index that follows the previous file
+    echo "logFiles ${#logs[@]}"
+    echo "raftIndexAtLeast $((16#${BASH_REMATCH[1]} > 0 ? 16#${BASH_REMATCH[1]} - 1 : 0))"
+  fi
+  if [[ "${raft_snapshots[-1]}" =~ ([0-9a-f]{16})-([0-9a-f]{16})\.snap$ ]]; then
+    echo "snapTerm $((16#${BASH_REMATCH[1]}))"
+    echo "snapIndex $((16#${BASH_REMATCH[2]}))"
+  fi
+  du -sb etcd/member/ | awk '{ print "bytes", $1 }'
+}
+
+collect_recoveries() {
+  local directory state marker
+  for directory in plan-recovery/*-[0-9]*; do
+    if [[ ! -e "${directory}/id" && ! -d "${directory}/before" ]]; then continue; fi
+    state='begun'
+    # Each pair is a marker and the state that it proves, in the order in which they appear.
+    for marker in before/etcd:restored started:started cleared:cleared returned:returned '*-reattach-on-*.done:returned' \
+      '*-join-on-*.done:returned' '*-verify-on-*.done:closed' closed:closed superseded:closed undone:undone; do
+      if compgen -G "${directory}/${marker%:*}" >/dev/null; then state="${marker#*:}"; fi
+    done
+    echo "${directory##*/} ${state}"
+  done
+}
+
+create_copy_dir() {
+  local parent="$1"
+  local resolved
+  resolved=$(realpath -m -- "${parent}")
+  if [[ "${parent}" != /* || "${resolved}/" == "${PWD}/"* ]] \
+    || ! COPY_DIR=$(mktemp -d "${resolved}/plan-triage.XXXXXXXX" 2>/dev/null); then
+    die 64 "cannot copy the data to ${parent}" "give --deep the absolute path of a writable directory outside ${DATA_DIR}"
+  fi
+}
+
+# A stopped member's log may be ahead of its database, so only etcd can tell its revision. It runs on a copy.
+check_stopped_member() {
+  local client_url='http://127.0.0.1:32379' peer_url='http://127.0.0.1:32380'
+  local etcd_pid last_line
+  if [[ ! -f etcd/member/snap/db ]] || ! flock --shared --nonblock etcd/member/snap/db true; then
+    die 75 '--deep was skipped: the etcd data is in use or missing' 'use it only on a stopped member'
+  fi
+  if is_listening "${client_url}"; then die 75 "${client_url} is in use" 'wait for the other script to finish'; fi
+  require_etcd_tools 'etcd'
+  require_space_for_copy
+  cp -aL --sparse=always -- etcd "${COPY_DIR}/etcd"
+  etcd --name "${HOST}" --data-dir "${COPY_DIR}/etcd" --force-new-cluster --listen-client-urls "${client_url}" \
+    --advertise-client-urls "${client_url}" --listen-peer-urls "${peer_url}" >"${COPY_DIR}/log" 2>&1 &
+  etcd_pid="$!"
+  until http_request 5 "${client_url}/metrics" | filter_metrics | grep -E '^(revision|keys|memberId) '; do
+    if [[ ! -d "/proc/${etcd_pid}" ]]; then
+      last_line=$(grep -m 1 -E '"level":"(panic|fatal)"|^panic' "${COPY_DIR}/log") || last_line='no error was logged'
+      die 78 "etcd does not start on a copy of the data: ${last_line:0:300}" \
+        'recover on another server, or run bash recover.sh here: it lists the backups if the data is unusable'
+    fi
+    sleep 0.5
+  done
+  http_request 5 --include "${peer_url}/members" || true
+  kill -KILL "${etcd_pid}"
+}
+
+require_space_for_copy() {
+  local size free memory
+  size=$(du -skL etcd | cut -f 1)
+  free=$(df -k --output=avail -- "${COPY_DIR}" | tail -n 1)
+  memory=$(awk '$1 == "MemAvailable:" { print $2 }' /proc/meminfo)
+  if [[ "${COPY_DIR}" == /dev/shm/* ]] && ((memory < free)); then free="${memory}"; fi
+  if ((free < size * 2 + 65536)); then
+    die 75 "${COPY_DIR%/*} has $((free)) KiB free, too little to open a copy of ${size} KiB" \
+      'name a directory on a larger disk: bash triage.sh --deep DIR'
+  fi
+}

@@ -1,0 +1,74 @@
+# The network probes of triage.sh. Each is named after its row in ENDPOINTS.
+
+start_network_probes() {
+  local row mode api_url client_url peer_url
+  for row in "${!ENDPOINTS[@]}"; do
+    read -r _ mode _ _ api_url client_url peer_url _ <<<"${ENDPOINTS[row]}"
+    if [[ "${mode}" == 'server' ]]; then
+      start_probe "client.${row}" collect_health "${client_url}"
+      start_probe "metrics.${row}" collect_metrics "${client_url}"
+      start_probe "peer.${row}" collect_membership "${peer_url}" "${SCRATCH}/probes/metrics.${row}"
+    elif ((row >= 100)); then
+      continue # clients do not affect the verdict, and too many probes would starve the others
+    fi
+    start_probe "api.${row}" collect_api_status "${api_url}"
+  done
+}
+
+# Ends the probe unless the port is open. Unlike is_listening, it tells a refusal, which proves that the machine is up,
+# from silence. Bash reports the errno only as text.
+require_open_port() {
+  local endpoint="${1#*://}"
+  local error
+  endpoint="${endpoint//[][]/}"
+  echo 'port unreachable' # stands if the attempt times out
+  if error=$({ : <"/dev/tcp/${endpoint%:*}/${endpoint##*:}"; } 2>&1); then
+    echo 'port open'
+    return
+  fi
+  if [[ "${error}" == *'Connection refused'* ]]; then echo 'port closed'; fi
+  exit 0
+}
+
+collect_api_status() {
+  local url="$1"
+  require_open_port "${url}"
+  api_request "${LIMIT}" -o /dev/null -w 'http %{http_code}\n' "${url}/v1/hosts"
+}
+
+collect_health() {
+  local url="$1"
+  require_open_port "${url}"
+  etcd_http_request "${LIMIT}" -S --include "${url}/health?exclude=NOSPACE&exclude=CORRUPT"
+  printf '\nreceived %(%s)T\n' -1
+  # The header of this response has the raft term. It needs neither a leader nor a login.
+  etcd_http_request "${LIMIT}" --data-binary '{"linearizable": false}' "${url}/v3/cluster/member/list"
+}
+
+collect_metrics() {
+  local url="$1"
+  etcd_http_request "${LIMIT}" "${url}/metrics" | filter_metrics
+}
+
+filter_metrics() {
+  sed -n -e 's/^etcd_server_has_leader /hasLeader /p' \
+    -e 's/^etcd_debugging_mvcc_current_revision /revision /p' \
+    -e 's/^etcd_debugging_mvcc_keys_total /keys /p' \
+    -e 's/^etcd_server_proposals_applied_total /raftIndex /p' \
+    -e 's/^etcd_server_proposals_committed_total /committed /p' \
+    -e 's/^etcd_mvcc_db_total_size_in_bytes /databaseBytes /p' \
+    -e 's/^etcd_server_id{server_id=\("[0-9a-f]*"\)}.*/memberId \1/p'
+}
+
+collect_membership() {
+  local url="$1" metrics_file="$2"
+  local revision
+  require_open_port "${url}"
+  etcd_http_request "${LIMIT}" --http1.1 --include "${url}/members"
+  # Asking for the revision here makes the member hash all of its keys, so give the metrics a head start.
+  sleep 0.5
+  if [[ ! -s "${metrics_file}" ]]; then
+    revision=$(get_revision_from_peer "${url}")
+    printf '\nrevision %s\n' "${revision}"
+  fi
+}

@@ -1,0 +1,68 @@
+# The orchestrator checks of triage.sh. A bundle carries only those of its own orchestrator.
+
+# Phase 1 can revive only a Swarm that this machine still manages, unlocked and with a valid certificate.
+check_swarm() {
+  local state docker_root complaint
+  local start_over='if no other manager is left, run docker swarm leave --force; phase 1 then creates a new Swarm'
+  if ! DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>"${SCRATCH}/docker-error"); then DOCKER_INFO='{}'; fi
+  state=$(get_swarm_state)
+  echo "evidence {\"swarm\": {\"state\": \"${state}\"}}"
+  complaint=$(get_docker_info '.ServerErrors[0] // .Swarm.Error')
+  if [[ "${state}" == 'down' ]]; then
+    die 75 "Docker does not respond: ${complaint:-$(<"${SCRATCH}/docker-error")}" 'systemctl status docker'
+  fi
+
+  docker_root=$(get_docker_info .DockerRootDir)
+  if has_expired "${docker_root}/swarm/certificates/swarm-node.crt"; then
+    die 78 "this node's Swarm certificate has expired, so the Swarm cannot be revived here" "check the clock; ${start_over}"
+  elif [[ "${state}" != 'locked' ]] && grep -qs ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    echo 'evidence {"swarm": {"autolocked": true}}'
+    die 78 'the Swarm is autolocked, so it cannot be revived' \
+      "while it has a leader, run docker swarm update --autolock=false; ${start_over}"
+  fi
+  case "${state}:${MODE}" in
+    manager:* | worker:client) ;;
+    leaderless:* | recovering:*) die 78 'this Swarm manager cannot reach a leader' \
+      'start the other managers; if most are lost, phase 1 revives the Swarm' ;;
+    worker:*) die 78 'this server is a Swarm worker, so it cannot be the recovery host' \
+      "promote it with docker node promote; ${start_over}" ;;
+    inactive:*) die 78 'this machine is not in a Swarm' \
+      'recover on a surviving manager if there is one; here, phase 1 needs the stack file or a backup archive to create a new Swarm' ;;
+    locked:*) die 78 'the Swarm is locked' 'docker swarm unlock' ;;
+    pending:*) die 75 'this machine is still connecting to its Swarm' 'run triage.sh again in a minute' ;;
+    *) die 78 "the Swarm is in state ${state}: ${complaint}" "systemctl restart docker; ${start_over}" ;;
+  esac
+}
+
+get_swarm_state() {
+  local node
+  node=$(get_docker_info '.Swarm | "\(.LocalNodeState // ""):\(.ControlAvailable)"')
+  case "${node}" in
+    :*) echo down ;;
+    active:true) if docker_once node ls --quiet >/dev/null 2>&1; then echo manager; else echo leaderless; fi ;;
+    active:*) echo worker ;;
+    pending:true) echo recovering ;;
+    *) echo "${node%:*}" ;;
+  esac
+}
+
+has_expired() {
+  local certificate="$1"
+  local expiry now
+  printf -v now '%(%s)T' -1
+  expiry=$(get_earliest_expiry "${certificate}") && ((expiry < now))
+}
+
+collect_replicas() { docker_once service ls --format '{{.Name}} {{.Replicas}}'; }
+
+has_guard_drop_in() {
+  local unit="$1"
+  [[ -s "/etc/systemd/system/${unit}.d/plan-start-guard.conf" ]]
+}
+
+require_installed_guard() {
+  if ! has_guard_drop_in "${SERVICE}"; then
+    die 78 'the start guard is not installed, so servers may start with old data after a recovery' \
+      "power on returning servers one at a time; once the cluster is healthy, run install-timer-on-${HOST}.sh"
+  fi
+}

@@ -1,0 +1,46 @@
+# Runs the probes of triage.sh in parallel, under one time limit.
+
+# Runs a command in the background. Its output goes to probes/NAME, and its exit status to NAME.status. A probe that
+# times out has no status, but what it printed until then still counts.
+start_probe() {
+  local result="${SCRATCH}/probes/$1"
+  (
+    trap 'echo "$?" >"${result}.status"' EXIT
+    "${@:2}"
+  ) >"${result}" 2>&1 3>&1 </dev/null &
+}
+
+# Starts a probe that becomes a finding: the claim if it succeeds, otherwise the error that it exits with.
+start_check() {
+  local name="$1" claim="$2"
+  printf '%s\n' "${claim}" >"${SCRATCH}/probes/${name}.claim"
+  start_probe "${name}" "${@:3}"
+}
+
+wait_for_probes() {
+  local seconds="$1"
+  local timer running
+  sleep "${seconds}" &
+  timer="$!"
+  while running=$(jobs -rp) && [[ "${running}" != "${timer}" && -d "/proc/${timer}" ]]; do sleep 0.1; done
+  disown -a # or bash would report each killed job
+  kill_descendants "$$"
+}
+
+# Each parent is stopped first, so that it cannot report its child's death as a result.
+kill_descendants() {
+  local parent="$1"
+  local child children=''
+  read -r children <"/proc/${parent}/task/${parent}/children" || true
+  for child in ${children}; do
+    kill -STOP "${child}" || continue
+    kill_descendants "${child}"
+    kill -KILL "${child}" || true
+  done
+} 2>/dev/null
+
+remove_probe_files() {
+  disown -a
+  kill_descendants "$$"
+  rm -rf -- "${SCRATCH:?}" ${COPY_DIR:+"${COPY_DIR}"}
+}

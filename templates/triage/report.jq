@@ -1,0 +1,18 @@
+# Formats evidence for the terminal: the verdict, the findings from worst to best, and the next command.
+
+def next_command:
+  .host as $host
+  | if .data.state == "client" or any(.hosts | del(.[$host])[]; .etcd | IN(null, "silent") | not) then
+      "Next: on every server that is up, run: bash triage.sh --json >~/evidence-HOST.json",
+      "Then copy the files to one host and run: bash triage.sh --compare ~/evidence-*.json"
+    elif .data.state == "absent" then
+      "Next: recover on a server that still has its data. If there is none: bash recover.sh --from "
+        + ([.snapshots[] | select(.ca != null)] | max_by(.revision)
+          | if . == null then "FILE" else (.path | @sh) + if .kind == "encrypted" then " --identity KEYFILE" else "" end end)
+    else "Next: no other server is reachable, so recover on this one: bash recover.sh" end;
+
+.verdict.words,
+(({problem: "ERROR  ", unknown: "UNKNOWN", note: "NOTE   ", ok: "OK     "} | to_entries[]) as $level
+  | .findings[] | select(.level == $level.key)
+  | "\($level.value)  \(.what)", "         Fix: \(.remedy | values)"),
+(select(.verdict.state == "lost") | next_command)

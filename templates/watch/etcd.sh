@@ -1,0 +1,169 @@
+# The etcd checks of watch.sh.
+
+# Needs only the client certificate, not a login, so it works without quorum.
+fetch_from_member() {
+  curl -q -s --globoff --noproxy '*' --http1.1 --max-time 2 --cacert certificates/ca.crt \
+    --cert certificates/etcd-user.crt --key certificates/etcd-user.key "$@"
+}
+
+# Prints healthy, no-leader, down (no TLS handshake) or unknown.
+probe_health() {
+  local url="$1" response
+  response=$(fetch_from_member -w ' %{time_appconnect}' "${url}/health?exclude=NOSPACE&exclude=CORRUPT")
+  case "${response}" in
+    '{"health":"true"'*) echo healthy ;;
+    *'"reason":"RAFT NO LEADER"'*) echo no-leader ;;
+    ' 0.000000') echo down ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.
+# Each member is probed directly, because its peers count it as active for minutes after a power cut.
+probe_cluster() {
+  local row host mode client_url peer_url state members
+  local -a peer_urls=()
+  for row in "${ENDPOINTS[@]}"; do
+    read -r host mode _ _ _ client_url peer_url _ <<<"${row}"
+    if [[ "${mode}" == 'client' || "${HEALTH["${host}"]:-}" == 'healthy' ]]; then
+      continue
+    fi
+    state=$(probe_health "${client_url}")
+    if [[ "${state}" != 'down' || -z "${HEALTH["${host}"]:-}" ]]; then
+      HEALTH["${host}"]="${state}"
+    fi
+    if [[ "${state}" == 'healthy' && (-z "${HEALTHY_URL}" || "${host}" == "${HOST}") ]]; then
+      HEALTHY_URL="${client_url}"
+      peer_urls=("${peer_url}" "${peer_urls[@]}")
+    else
+      peer_urls+=("${peer_url}")
+    fi
+  done
+  for peer_url in "${peer_urls[@]}"; do
+    if members=$(fetch_from_member "${peer_url}/members") && [[ "${members}" == '[{'*'}]' ]]; then
+      load_member_list "${members}"
+      return
+    fi
+  done
+}
+
+# Reads etcd's member list, a JSON array of flat objects, and probes the members that the inventory lacks.
+load_member_list() {
+  local list="$1" member name
+  local -a members
+  IFS='}' read -ra members <<<"${list%]}"
+  for member in "${members[@]}"; do
+    name='(unstarted)'
+    if [[ "${member}" =~ \"name\":\"([^\"]+)\" ]]; then
+      name="${BASH_REMATCH[1]}"
+    fi
+    if [[ "${member}" != *'"isLearner":true'* ]]; then
+      VOTERS+=("${name}")
+    fi
+    if [[ -z "${HEALTH["${name}"]:-}" ]]; then
+      UNKNOWN_MEMBERS+=("${name}")
+      if [[ "${member}" =~ \"clientURLs\":\[\"(https://[^\"]+)\" ]]; then
+        HEALTH["${name}"]=$(probe_health "${BASH_REMATCH[1]}")
+      fi
+    fi
+  done
+}
+
+# Prints 1 if etcd has a leader, 0 if it has none, or unknown.
+probe_has_leader() {
+  local quorum="$1" state row host mode peer_url
+  local -A states=() running=()
+  for state in "${HEALTH[@]}"; do
+    states["${state}"]='yes'
+  done
+  if [[ -n "${states[healthy]:-}" ]]; then
+    echo 1
+  elif [[ -n "${states['no-leader']:-}" ]]; then
+    echo 0
+  elif [[ -n "${states[unknown]:-}" ]] || ((${#VOTERS[@]} == 0)); then
+    echo unknown
+  else
+    # A member that restarted without a leader responds only on its peer port.
+    for row in "${ENDPOINTS[@]}"; do
+      read -r host mode _ _ _ _ peer_url _ <<<"${row}"
+      if [[ "${mode}" == 'server' ]] && fetch_from_member "${peer_url}/members" >/dev/null; then
+        running["${host}"]='yes'
+      fi
+    done
+    if ((${#running[@]} < quorum)); then echo 0; else echo unknown; fi
+  fi
+}
+
+check_quorum() {
+  local voters="${#VOTERS[@]}" quorum leader name healthy=0 tolerated
+  quorum=$((voters / 2 + 1))
+  leader=$(probe_has_leader "${quorum}")
+  if [[ "${leader}" != 'unknown' ]]; then
+    add_metric etcd_has_leader "${leader}" 'Whether etcd has a leader.'
+  fi
+  if ((voters > 0)); then
+    add_metric etcd_voters "${voters}" 'Number of voting members.'
+    add_metric etcd_voters_needed "${quorum}" 'Number of voting members required for quorum.'
+    PERFORMANCE_DATA+=" voters=${voters} needed=${quorum}"
+  fi
+  if [[ "${leader}" == 0 ]]; then
+    add_result "${CRITICAL}" 'etcd has no leader: run triage.sh'
+    return
+  elif [[ "${leader}" == 'unknown' ]] || ((voters == 0)); then
+    add_result "${UNKNOWN}" 'could not determine the state of etcd: run triage.sh'
+    return
+  fi
+  for name in "${VOTERS[@]}"; do
+    if [[ "${HEALTH["${name}"]:-}" == 'healthy' ]]; then
+      healthy=$((healthy + 1))
+    fi
+  done
+  tolerated=$((healthy > quorum ? healthy - quorum : 0))
+  add_metric etcd_losses_tolerated "${tolerated}" 'Number of further member failures that quorum would survive.'
+  PERFORMANCE_DATA+=" tolerated=${tolerated}"
+  if ((tolerated > 0)); then
+    add_result "${OK}" "${healthy} of ${voters} voters healthy"
+  else
+    add_result "${WARNING}" "${healthy} of ${voters} voters healthy, one more failure would lose quorum"
+  fi
+}
+
+check_membership() {
+  ((${#VOTERS[@]} > 0)) || return 0 # check_quorum has reported it
+  add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
+  if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
+    add_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
+  fi
+}
+
+# With an alarm, etcd keeps its leader but rejects writes.
+check_storage() {
+  local response alarm_help='Whether etcd has raised an alarm.' size quota percent
+  [[ -n "${HEALTHY_URL}" ]] || return 0 # check_quorum has reported it
+  response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
+  if [[ "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then
+    add_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"
+    add_metric etcd_alarm_active 1 "${alarm_help}"
+  elif [[ "${response}" == '{"health":"true"'* ]]; then
+    add_metric etcd_alarm_active 0 "${alarm_help}"
+  else
+    add_result "${UNKNOWN}" 'could not read the etcd alarms'
+  fi
+
+  response=$(fetch_from_member "${HEALTHY_URL}/metrics" | awk '
+    $1 == "etcd_mvcc_db_total_size_in_bytes" { size = $2 }
+    $1 == "etcd_server_quota_backend_bytes" { quota = $2 }
+    END { if (size > 0 && quota > 0) printf "%.0f %.0f", size, quota }')
+  if [[ -z "${response}" ]]; then
+    add_result "${UNKNOWN}" 'could not read the etcd quota'
+    return
+  fi
+  read -r size quota <<<"${response}"
+  percent=$((size * 100 / quota))
+  add_metric etcd_database_bytes "${size}" 'Size of the etcd database.'
+  add_metric etcd_quota_bytes "${quota}" 'Size at which etcd stops accepting writes.'
+  PERFORMANCE_DATA+=" quota_used=${percent}%"
+  if ((percent >= 80)); then
+    add_result "${WARNING}" "etcd uses ${percent}% of its quota: compact and defragment it"
+  fi
+}

@@ -1,0 +1,193 @@
+# The checks of watch.sh on the local host: certificates, backups and service configuration.
+
+# Sets HOST from the etcd user in the data directory, and changes to that directory.
+enter_own_data_dir() {
+  local row host data_dir config
+  for row in "${ENDPOINTS[@]}"; do
+    read -r host _ _ _ _ _ _ data_dir <<<"${row}"
+    [[ -r "${data_dir}/generated.config.json" ]] || continue
+    read -rd '' config <"${data_dir}/generated.config.json"
+    if [[ "${config}" == *"\"host-${host}\""* ]] && cd -- "${data_dir}"; then
+      HOST="${host}"
+      return
+    fi
+  done
+  exit_unknown "cannot read a data directory of cluster ${CLUSTER}. Run this as root on one of its servers"
+}
+
+# Prints the row of ENDPOINTS for this host's first address.
+get_local_endpoint() {
+  local row
+  for row in "${ENDPOINTS[@]}"; do
+    if [[ "${row%% *}" == "${HOST}" ]]; then
+      printf '%s\n' "${row}"
+      return
+    fi
+  done
+}
+
+# Prints the earliest expiry of the given certificates, in epoch seconds. Fails if any is unreadable.
+get_earliest_expiry() {
+  local file not_after month day clock year expiry earliest=''
+  for file in "$@"; do
+    not_after=$(openssl x509 -noout -enddate -in "${file}" 2>/dev/null) || return
+    # Reordered as in RFC 5322, which every implementation of date accepts.
+    read -r month day clock year _ <<<"${not_after#notAfter=}"
+    expiry=$(date -u -d "${day} ${month} ${year} ${clock} +0000" +%s) || return
+    if [[ -z "${earliest}" ]] || ((expiry < earliest)); then
+      earliest="${expiry}"
+    fi
+  done
+  echo "${earliest}"
+}
+
+check_expiry() {
+  local kind="$1" metric="$2" expiry days remaining
+  shift 2
+  if ! expiry=$(get_earliest_expiry "$@"); then
+    add_result "${UNKNOWN}" "could not read an ${kind} certificate"
+    return
+  fi
+  days=$(((expiry - NOW) / DAY))
+  add_metric "${metric}_expiry_timestamp_seconds" "${expiry}" "When the first ${kind} certificate on this host expires."
+  PERFORMANCE_DATA+=" ${metric}_days=${days}"
+  if ((expiry <= NOW)); then
+    add_result "${CRITICAL}" "an ${kind} certificate has expired"
+  else
+    remaining=$(format_count "${days}" day)
+    add_result "$((days < 7 ? CRITICAL : days < 30 ? WARNING : OK))" "an ${kind} certificate expires in ${remaining}"
+  fi
+}
+
+check_etcd_certificates() {
+  check_expiry etcd certificate certificates/*.crt
+}
+
+# The inventory does not name the server's certificate, so that one is read from a TLS handshake.
+check_api_certificates() {
+  local ca="$1" certificate="$2" key="$3" row url handshake
+  if [[ "${HEALTH["${HOST}"]:-}" == 'down' ]]; then
+    check_expiry API api_certificate "${ca}" "${certificate}"
+    return
+  fi
+  row=$(get_local_endpoint)
+  read -r _ _ _ _ url _ <<<"${row}"
+  handshake=$(timeout 3 openssl s_client -connect "${url#https://}" -cert "${certificate}" -key "${key}" </dev/null 2>&1)
+  if [[ "${handshake}" == *'-----END CERTIFICATE-----'* ]]; then
+    check_expiry API api_certificate "${ca}" "${certificate}" <(printf '%s\n' "${handshake}")
+  else
+    add_result "${UNKNOWN}" "could not read the certificate of ${url}"
+    check_expiry API api_certificate "${ca}" "${certificate}"
+  fi
+}
+
+# Prints a field of a status file that a backup or a rehearsal has written.
+get_status_field() {
+  local file="plan-recovery/$1" field="$2" key value
+  [[ -r "${file}" ]] || return
+  while read -r key value; do
+    if [[ "${key}" == "${field}" ]]; then
+      printf '%s\n' "${value}"
+      return
+    fi
+  done <"${file}"
+  return 1
+}
+
+# A timestamp in the future would look recent indefinitely, so it counts as missing.
+check_age() {
+  local subject="$1" metric="$2" timestamp="$3" max_age="$4" age elapsed
+  if [[ ! "${timestamp}" =~ ^[1-9][0-9]*$ ]]; then
+    add_result "${WARNING}" "no ${subject} found"
+    return
+  elif ((timestamp > NOW + 300)); then
+    add_result "${WARNING}" "the last ${subject} is dated in the future: check the clock"
+    return
+  fi
+  age=$((NOW - timestamp))
+  if ((age < 2 * DAY)); then
+    elapsed=$(format_count "$((age / HOUR))" hour)
+  else
+    elapsed="$((age / DAY)) days"
+  fi
+  add_metric "${metric}_timestamp_seconds" "${timestamp}" "Time of the last ${subject} on this host."
+  PERFORMANCE_DATA+=" ${metric}_age=${age}s"
+  add_result "$((age >= max_age ? WARNING : OK))" "last ${subject} ${elapsed} ago"
+}
+
+check_backup() {
+  local file candidate timestamp='' completeness
+  if file=$(get_status_field backup file); then
+    if [[ -f "${file}" ]]; then
+      timestamp=$(get_status_field backup time)
+    fi
+    completeness=$(get_status_field backup complete)
+    add_flag backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
+      'the last backup is incomplete: see plan-recovery/log'
+  else
+    # Earlier releases saved bare snapshots and no status file.
+    for candidate in plan-recovery/snapshots/*.db; do
+      if [[ "${candidate}" -nt "${file}" ]]; then
+        file="${candidate}"
+      fi
+    done
+    timestamp=$(stat -c %Y -- "${file}" 2>/dev/null)
+  fi
+  check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
+}
+
+check_off_host_copy() {
+  local timestamp
+  timestamp=$(get_status_field off-host-copy time)
+  check_age 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
+}
+
+check_rehearsal() {
+  local timestamp result
+  timestamp=$(get_status_field rehearsal time)
+  check_age rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
+  [[ -n "${timestamp}" ]] || return 0
+  result=$(get_status_field rehearsal result)
+  add_flag rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'
+  if [[ "${result}" == 'passed' ]]; then
+    PERFORMANCE_DATA+=' rehearsal_passed=1'
+  else
+    PERFORMANCE_DATA+=' rehearsal_passed=0'
+  fi
+}
+
+# Deploying a stack file that pins a replaced node stops that host's Control Plane, which can lose quorum.
+check_node_pins() {
+  local stack_file="$1" pins nodes swarm_info id fix='correct it'
+  local -a stale=()
+  [[ -f "${stack_file}" ]] || return 0 # usually only one manager has it
+  stack_file=$(realpath -s -- "${stack_file}")
+  pins=$(sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | grep -oE 'node\.id *== *[[:alnum:]-]+' | sed 's/.*[= ]//' | sort -u)
+  if ! nodes=$(timeout -k 1 3 'docker' node ls --quiet 2>/dev/null); then
+    # A worker cannot list nodes, and cannot deploy a stack either.
+    swarm_info=$(timeout -k 1 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
+    if [[ "${swarm_info}" != *'"LocalNodeState":"active"'* || "${swarm_info}" != *'"ControlAvailable":false'* ]]; then
+      add_result "${UNKNOWN}" "could not list the Swarm nodes to check ${stack_file}"
+    fi
+    return
+  fi
+  for id in ${pins}; do
+    grep -qxF -- "${id}" <<<"${nodes}" || stale+=("${id}")
+  done
+  add_metric stack_stale_nodes "${#stale[@]}" 'Number of node IDs in the stack file that are not in the Swarm.'
+  if ((${#stale[@]} > 0)); then
+    if [[ -f "${stack_file}.corrected" ]]; then fix="replace it with ${stack_file}.corrected"; fi
+    add_result "${WARNING}" "${stack_file} pins nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
+  fi
+}
+
+check_start_guard() {
+  local row unit installed='no'
+  row=$(get_local_endpoint)
+  read -r _ _ unit _ <<<"${row}"
+  if has_guard_drop_in "${unit}"; then
+    installed='yes'
+  fi
+  add_flag start_guard_installed "${installed}" yes 'Whether the start guard is installed.' \
+    "the start guard is not installed: run install-timer-on-${HOST}.sh"
+}

@@ -1,0 +1,60 @@
+# Collecting and printing the results of watch.sh.
+
+exit_unknown() {
+  local message="$1"
+  echo "UNKNOWN: ${message}"
+  exit "${UNKNOWN}"
+}
+
+add_result() {
+  local status="$1" message="$2"
+  MESSAGES[status]+="${message}; "
+}
+
+# A value that could not be determined is never added, so it cannot be mistaken for 0.
+add_metric() {
+  local name="plan_$1" value="$2" help="$3"
+  printf -v METRICS '%s# HELP %s %s\n# TYPE %s gauge\n%s{cluster="%s",host="%s"} %s\n' \
+    "${METRICS}" "${name}" "${help}" "${name}" "${name}" "${CLUSTER}" "${HOST}" "${value}"
+}
+
+# Adds a metric that is 1 if a value is the expected one, and otherwise 0 with a warning.
+add_flag() {
+  local metric="$1" value="$2" expected="$3" help="$4" warning="$5"
+  if [[ "${value}" == "${expected}" ]]; then
+    add_metric "${metric}" 1 "${help}"
+  else
+    add_metric "${metric}" 0 "${help}"
+    add_result "${WARNING}" "${warning}"
+  fi
+}
+
+print_metrics() {
+  add_metric watch_timestamp_seconds "${NOW}" 'When watch.sh last ran.'
+  add_metric watch_success "$((${#MESSAGES[UNKNOWN]} == 0))" 'Whether every check was conclusive.'
+  printf '%s' "${METRICS}"
+}
+
+# Prints the results, worst first, and exits with the worst status.
+print_status_line() {
+  local status worst='' summary=''
+  local -a names=(OK WARNING CRITICAL UNKNOWN)
+  for status in "${CRITICAL}" "${UNKNOWN}" "${WARNING}" "${OK}"; do
+    if [[ -n "${MESSAGES[status]}" ]]; then
+      worst="${worst:-${status}}"
+      summary+="${MESSAGES[status]}"
+    fi
+  done
+  summary="${summary//|/?}" # a pipe would start the performance data
+  echo "${names[worst]}: ${summary%; } |${PERFORMANCE_DATA}"
+  exit "${worst}"
+}
+
+format_count() {
+  local count="$1" noun="$2"
+  if ((count == 1)); then
+    echo "1 ${noun}"
+  else
+    echo "${count} ${noun}s"
+  fi
+}
