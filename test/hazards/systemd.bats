@@ -91,7 +91,8 @@ with_config() {
   applied "${start}"
   clear_journal
   applied "${restart}"
-  assert_file_contains "${WORLD}/journal" 'systemctl start'
+  run changes
+  assert_output --regexp 'systemctl kill.*systemctl start'
   applied "${restart}"
   assert_output --partial 'Already done'
 }

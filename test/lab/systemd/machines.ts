@@ -89,6 +89,8 @@ export async function installSystem(
   await mkdir(join(rootOf(machine), 'var/log/journal'));
   await linkOn(machine, '/etc/localtime', `/usr/share/zoneinfo/${timeZone}`);
   await writeOn(machine, `/usr/lib/systemd/system/${unit}`, unitFile);
+  const defaults = { orchestrator: 'systemd', data_dir: '/var/lib/pgedge-control-plane' };
+  await writeOn(machine, configFile, JSON.stringify(defaults));
   await copyIn(machine, controlPlane, '/usr/sbin/pgedge-control-plane');
   await chmod(rootOf(machine), 0o755);
   // A dangling link hides this computer's Docker, so a script that needs it fails.

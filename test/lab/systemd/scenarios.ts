@@ -7,7 +7,7 @@ import { ask, etcdctl, type Host, hostOf, membersOf, waitHealthy } from '../clus
 import { attempt, copyIn, powerCut, rootOf, run, until } from '../machines.ts';
 import { type ClusterOptions, enableControlPlane, replaceHost } from './cluster.ts';
 import { createDatabase, runSql } from './database.ts';
-import { bootMachine, installPostgres, unit } from './machines.ts';
+import { bootMachine, configFile, installPostgres, unit } from './machines.ts';
 import {
   assertRecovered,
   copyBundle,
@@ -145,10 +145,11 @@ async function replaceOneHost(incident: Incident): Promise<void> {
   await runScript(incident, survivor, recover);
   await bringBack(incident, [returning]);
   await runScript(incident, hostOf(cluster, 'host-4'), 'recover.sh --yes');
-  await runScript(incident, survivor, 'recover.sh --yes --gone host-3');
   await replaceHost(cluster, replaced);
   await enableControlPlane(cluster, replaced);
   await copyBundle(cluster, replaced);
+  assert.match(await runScript(incident, replaced, 'recover.sh --yes'), /--gone host-3/u);
+  await runScript(incident, survivor, 'recover.sh --yes --gone host-3');
 
   assert.match(await runScript(incident, replaced, 'recover.sh --yes', 69), /Postgres/u);
   assert.equal((await membersOf(survivor)).length, 2);
@@ -166,6 +167,7 @@ async function restoreFromBackup(incident: Incident): Promise<void> {
   await runScript(incident, first, 'before/snapshot-on-host-1.sh --apply');
   await runScript(incident, first, 'before/rehearse-on-host-1.sh --apply');
   await runScript(incident, first, 'triage.sh');
+  await runScript(incident, first, 'before/watch.sh');
   const folder = join(rootOf(first.machine), first.dataDirectory, 'plan-recovery/snapshots');
   const archive = (await readdir(folder)).find((name) => name.endsWith('.tar.gz'));
   assert(archive !== undefined, `no archive in ${folder}`);
@@ -180,7 +182,8 @@ async function restoreFromBackup(incident: Incident): Promise<void> {
   }
   await copyIn(first.machine, offHost, `/root/${archive}`);
   await runScript(incident, first, `${recover} --from /root/${archive}`);
-  note('a new machine without config.json serves the cluster from one archive');
+  assert.match((await run(first.machine, ['cat', configFile])).stdout, /peer_addresses/u);
+  note('a new machine with the default config.json serves the cluster from one archive');
   await runScript(incident, first, 'recover.sh --yes --gone host-2,host-3');
   for (const host of others) {
     await enableControlPlane(cluster, host);
