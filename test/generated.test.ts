@@ -12,6 +12,7 @@ import { checkSyntax } from '../compiler/check/bash.ts';
 import { lintScripts } from '../compiler/check/shellcheck.ts';
 import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
 import { isRecoveryScript, stripValues } from '../compiler/emit/parts.ts';
+import { findReferences, parseFunctions } from '../compiler/emit/scripts/functions.ts';
 import { examples, stale, writeBundles } from './goldens.ts';
 
 vi.setConfig({ testTimeout: 600_000 });
@@ -46,6 +47,7 @@ test('there are examples, and scripts in each', () => {
     'before-the-incident',
     'five-servers-and-clients',
     'guide-rejoin',
+    'systemd',
     'three-servers-two-lost',
     'total-loss',
   ]);
@@ -76,22 +78,21 @@ test('bash reads every script', async () => {
 });
 
 test('every function a script calls is defined in it', () => {
-  const defined = (text: string) =>
-    new Set([...text.matchAll(/^([a-z_0-9]+)\(\) [{(]/gmu)].map(([, name = '']) => name));
-  const known = [...new Set(scripts.flatMap(({ text }) => [...defined(text)]))];
-  expect(known.length).toBeGreaterThan(80);
-  const missing: string[] = [];
-  for (const { path, text } of scripts) {
-    const own = defined(text);
-    const code = text.replace(/^\s*#.*$|\s# .*$/gmu, '').replace(/'[a-z_]+'|^\s*as_host\)/gmu, '');
-    for (const name of known.filter((each) => !own.has(each))) {
-      // A name with an underscore is no word of a message; one without is sought as a command.
-      const call = name.includes('_')
-        ? new RegExp(`\\b${name}\\b(?!\\))`, 'u')
-        : new RegExp(`(^|[;&|(]|then|do|else|mutate|\\$\\()[ \\t]*${name}( |$|\\))(?!\\w)`, 'mu');
-      if (call.test(code)) missing.push(`${path}: ${name}`);
-    }
-  }
+  const parsed = shapes().map(({ path, text }) => ({
+    path,
+    defined: parseFunctions(text).map(({ name }) => name),
+    words: findReferences(text).words,
+  }));
+  // Names without an underscore, such as docker, are also programs or plain arguments.
+  const known = new Set(
+    parsed.flatMap(({ defined }) => defined).filter((name) => name.includes('_')),
+  );
+  expect(known.size).toBeGreaterThan(80);
+  const missing = parsed.flatMap(({ path, defined, words }) =>
+    [...words]
+      .filter((word) => known.has(word) && !defined.includes(word))
+      .map((word) => `${path}: ${word}`),
+  );
   expect(missing).toEqual([]);
 });
 

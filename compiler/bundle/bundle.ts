@@ -11,6 +11,7 @@ import type { Templates } from '../emit/templates.ts';
 import { emitTriage } from '../emit/triage.ts';
 import type { Plan } from '../plan/ir.ts';
 import { type ToolFile, toolPath } from '../tools/tool.ts';
+import { memoizeLast } from '../util/memoize.ts';
 import { sha256 } from '../util/sha256.ts';
 
 /** The manifest of a bundle: `<sha256>  <path>` for every other file, sorted by path. */
@@ -115,10 +116,13 @@ function inventoryFile(text: string): EmittedFile {
   return { path: 'inventory.json', mode: 0o644, text: lines.endsWith('\n') ? lines : `${lines}\n` };
 }
 
+/** A pre-incident bundle lists each file in two manifests. */
+const hashText = memoizeLast(sha256);
+
 function* withManifest(files: Files, tools: readonly ManifestEntry[]): Generator<EmittedFile> {
   const sums: ManifestEntry[] = [...tools];
   for (const file of files) {
-    sums.push({ path: file.path, sha256: sha256(file.text) });
+    sums.push({ path: file.path, sha256: hashText(file.text) });
     yield file;
   }
   yield { path: manifestName, mode: 0o644, text: formatManifest(sums) };

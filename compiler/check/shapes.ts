@@ -2,7 +2,8 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { getGeneratedSection } from '../emit/parts.ts';
+import { arrayConstant, getGeneratedSection } from '../emit/parts.ts';
+import { memoize } from '../util/memoize.ts';
 
 export interface ScriptText {
   readonly path: string;
@@ -14,16 +15,19 @@ export function readDistinctScripts(
   directory: string,
   paths: readonly string[],
 ): readonly ScriptText[] {
-  const sharedCodeByShape = new Map<string, string[]>();
+  const sharedCodeByShape = new Map<string, Buffer[]>();
   return paths.flatMap((path) => {
-    const text = readFileSync(join(directory, path), 'utf8');
-    const generated = getGeneratedSection(text);
-    const shape = getShape(generated);
-    const sharedCode = text.slice(generated.length);
+    // Most of each file is shared code, which is compared without decoding it.
+    const bytes = readFileSync(join(directory, path));
+    const marker = bytes.indexOf('# ---- functions');
+    const end = marker < 0 ? bytes.length : marker;
+    const generated = bytes.toString('utf8', 0, end);
+    const shape = getShape(generated.replace(arrayConstant, getArrayShape));
+    const sharedCode = bytes.subarray(end);
     const known = sharedCodeByShape.get(shape) ?? [];
-    if (known.includes(sharedCode)) return [];
+    if (known.some((code) => code.equals(sharedCode))) return [];
     sharedCodeByShape.set(shape, [...known, sharedCode]);
-    return [{ path, text }];
+    return [{ path, text: bytes.toString() }];
   });
 }
 
@@ -43,6 +47,9 @@ function getShape(text: string): string {
   });
 }
 
+/** The length of an array does not affect lint results. */
+const getArrayShape = memoize((array) => [...new Set(getShape(array).split('\n'))].join('\n'));
+
 /** Checks for unused, unassigned and unreachable code, which need the whole script. */
 const wholeScriptChecks = 'SC2034,SC2153,SC2154,SC2164,SC2317,SC2329';
 
@@ -50,6 +57,17 @@ const wholeScriptChecks = 'SC2034,SC2153,SC2154,SC2164,SC2317,SC2329';
 export function keepGeneratedSection({ path, text }: ScriptText): ScriptText {
   const generated = getGeneratedSection(text);
   if (generated === text) return { path, text };
-  // The directive replaces an empty comment, which preserves line numbers.
-  return { path, text: generated.replace(/^#$/mu, `# shellcheck disable=${wholeScriptChecks}`) };
+  // Both replacements preserve line numbers.
+  return {
+    path,
+    text: generated
+      .replace(arrayConstant, blankSimilarLines)
+      .replace(/^#$/mu, `# shellcheck disable=${wholeScriptChecks}`),
+  };
+}
+
+function blankSimilarLines(array: string): string {
+  const lines = array.split('\n');
+  const shapes = lines.map(getShape);
+  return lines.map((line, index) => (shapes[index] === shapes[index - 1] ? '' : line)).join('\n');
 }

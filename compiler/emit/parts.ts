@@ -1,6 +1,6 @@
 // Splits an emitted script into its sections and reads its header. Works for every release.
 
-import { memoize } from '../util/memoize.ts';
+import { memoize, memoizeLast } from '../util/memoize.ts';
 import { quotedValue } from './templates.ts';
 
 /** A function, including the comment above it. */
@@ -26,9 +26,9 @@ const markers = {
 } as const;
 
 /** Distinguishes the per-host scripts from utilities such as triage.sh. */
-export function isRecoveryScript(text: string): boolean {
-  return Object.values(markers).every((marker) => marker.test(text));
-}
+export const isRecoveryScript = memoizeLast((text) =>
+  Object.values(markers).every((marker) => marker.test(text)),
+);
 
 /** Returns the text before the shared functions, which is all that the inventory affects. */
 export function getGeneratedSection(text: string): string {
@@ -64,13 +64,24 @@ export function extractFunctions(text: string) {
   return { functions, rest: rest.replace(/\n{2,}/gu, '\n') };
 }
 
+/** A multi-line array constant. These list every host, and recur in most scripts of a bundle. */
+export const arrayConstant = /^readonly -[aA] \w+=\(\n(?: .*\n)*\)$/gmu;
+
 /** Removes comments, quoted values and words with digits, so that scripts of one kind compare equal. */
 export function stripValues(text: string): string {
+  return stripText(text.replace(arrayConstant, stripArray));
+}
+
+const stripArray = memoize(stripText);
+
+function stripText(text: string): string {
   return text
     .replace(/^ *#.*\n/gmu, '')
     .replace(quotedValue, "''")
+    .replaceAll("['']=", '')
     .replace(/''(?:\s+'')+/gu, "''")
-    .replace(/[\w./-]+/gu, (word) => (/\d/u.test(word) ? '0' : word));
+    .replace(/=\(\s*''\s*\)/gu, "=('')")
+    .replace(/(?<![\w./-])[A-Za-z_./-]*\d[\w./-]*/gu, '0');
 }
 
 export interface ScriptSummary {
@@ -84,7 +95,8 @@ export interface ScriptSummary {
 
 export function summarizeScript(script: string): ScriptSummary {
   const text = getGeneratedSection(script);
-  const [, title = ''] = /^# \S+: (.*?)(?: \((?:guide,|phases?|steps?) [^)]*\))?$/mu.exec(text) ?? [];
+  const [, title = ''] =
+    /^# \S+: (.*?)(?: \((?:guide,|phases?|steps?) [^)]*\))?$/mu.exec(text) ?? [];
   const [, lasting = ''] = /^# Cannot be undone: (.*)$/mu.exec(text) ?? [];
   // Only leading numbers count: the rest of a step's description may contain addresses and paths.
   const steps = text.match(/\bstep ['"](?:[1-8]\.[1-4][a-f]?,? )+/gu) ?? [];

@@ -95,7 +95,7 @@ function listWaits(text: string, commands: readonly Words[]) {
 
 /** Returns the program or function that a line calls, looking past wrappers, tests and assignments. */
 export function findCommandName(line: string): string | null {
-  const statement = line.replace(/^(?:if|elif|while|until) |; (?:then|do)$/gu, '');
+  const statement = line.replace(/^(?:if|elif|while|until) (.*); (?:then|do)$/u, '$1');
   const commands = parseCommands(statement).get('') ?? [];
   const words =
     commands.find(isChange) ??

@@ -30,10 +30,10 @@ sum_again() {
   find "${bundle}" | sort | diff "${BATS_TEST_TMPDIR}/before" -
 }
 
-@test "a changed file; and a changed function or frame, also with its sum written again" {
+@test "a changed file; and a changed function or runtime, even with updated checksums" {
   local script
   for script in 01-prepare-on-host-1.sh 07-verify-on-host-1.sh; do
-    sed -i 's/^log_in() {$/&\n  :/; s/^stop() { # WHAT.*/&\n  :/' "${bundle}/${script}"
+    sed -i 's/^die() {$/&\n  :/; s/^step() {$/&\n  :/' "${bundle}/${script}"
   done
   run bash "${bundle}/review.sh"
   assert_failure 1
@@ -41,8 +41,8 @@ sum_again() {
   sum_again
   run bash "${bundle}/review.sh"
   assert_failure 1
-  assert_line --partial 'function log_in differs from its other copies'
-  assert_line --partial 'function stop differs from its other copies'
+  assert_line --partial 'function die differs from its other copies'
+  assert_line --partial 'function step differs from its other copies'
   refute_line --partial 'FAILED'
 }
 

@@ -1,5 +1,6 @@
 // Reduces a bundle to what a reviewer must read: one script of each kind, and each function once.
 
+import { memoizeLast } from '../../util/memoize.ts';
 import { sha256 } from '../../util/sha256.ts';
 import { splitScript, stripValues, summarizeScript } from '../parts.ts';
 
@@ -26,6 +27,12 @@ export interface SharedCode {
 /** The name of the runtime in digest files and --json output, kept from earlier releases. */
 export const runtimeName = 'frame';
 
+/** A pre-incident bundle adds each script to two lists. */
+const classifyScript = memoizeLast((text) => {
+  const parts = splitScript(text);
+  return { ...parts, shape: stripValues(parts.main) };
+});
+
 /** Takes scripts one at a time, because a large bundle may not fit in memory. */
 export function createReadingList() {
   const kinds = new Map<string, ScriptKind>();
@@ -35,8 +42,7 @@ export function createReadingList() {
     shared: () => [...shared.values()],
     /** Returns the script's main section. */
     add(path: string, text: string): string {
-      const { main, functions, runtime } = splitScript(text);
-      const shape = stripValues(main);
+      const { main, functions, runtime, shape } = classifyScript(text);
       const kind = kinds.get(shape) ?? {
         paths: [],
         title: summarizeScript(text).title,

@@ -1,7 +1,7 @@
 import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
 import { asRecord } from '../../util/objects.ts';
 import type { Path } from '../json.ts';
-import { swarmObject, systemdObject } from '../schema.ts';
+import { recoveryObject, swarmObject, systemdObject } from '../schema.ts';
 import {
   type Draft,
   type DraftHost,
@@ -60,7 +60,15 @@ function checkOrchestratorSettings(draft: Draft, report: Reporter): readonly Dia
     });
   const isForeignService = (service: string) =>
     orchestrator === 'swarm' ? service.endsWith('.service') : service !== draft.systemd.unit;
+  const { deadlines } = draft.recovery;
+  const hasUnusedDeadline =
+    unused === 'swarm' &&
+    deadlines !== undefined &&
+    deadlines.swarm !== recoveryObject.parse({}).deadlines.swarm;
   return [
+    ...(hasUnusedDeadline
+      ? [reportUnused(['recovery', 'deadlines', 'swarm'], 'recovery.deadlines.swarm')]
+      : []),
     ...Object.entries(draft[unused])
       .filter(([key, value]) => value !== defaults[key])
       .map(([key]) => reportUnused([unused, key], `${unused}.${key}`)),

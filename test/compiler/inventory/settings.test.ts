@@ -48,6 +48,7 @@ describe('systemd', () => {
 
   test.each([
     [{ systemd: { unit: 'cp.service' } }, {}, 'INV057'],
+    [{ orchestrator, recovery: { deadlines: { swarm: 5 } } }, {}, 'INV057'],
     [{ orchestrator }, { service: 'stack_host' }, 'INV057'],
     [{ orchestrator, systemd: { unit: '--now.service' } }, {}, 'INV008'],
     [{ orchestrator, systemd: { configFile: '/etc' } }, {}, 'INV056'],

@@ -53,18 +53,20 @@ export function sumAgain(directory: string): void {
   );
 }
 
-/** A script with a changed part: one byte of a comment in it, next to its mark. */
-export function oneByte(part: 'page' | 'frame') {
+/** Appends one byte to the comment that starts a section. */
+export function oneByte(part: 'main' | 'runtime') {
   return (text: string) => {
-    const at = text.indexOf('# ', text.indexOf(`\n# ---- ${part}`) + 7);
-    return `${text.slice(0, at)}#!${text.slice(at + 2)}`;
+    const at = text.indexOf('\n', text.indexOf(`\n# ---- ${part}`) + 1);
+    return `${text.slice(0, at)}!${text.slice(at)}`;
   };
 }
 
 /** The name of a function that several scripts carry, and these scripts. */
 export function sharedFunction(files: readonly EmittedFile[], few = false) {
   const scripts = files.filter(({ text }) => isRecoveryScript(text));
-  const names = [...(scripts[0]?.text.matchAll(/^([a-z_0-9]+)\(\) \{$/gmu) ?? [])];
+  const names = [
+    ...(scripts[0]?.text.split('# ---- functions')[1]?.matchAll(/^([a-z_0-9]+)\(\) \{$/gmu) ?? []),
+  ];
   for (const [opening, name = ''] of names) {
     const carriers = scripts.filter(({ text }) => text.includes(`\n${opening}\n`));
     const enough = carriers.length >= 3 && carriers.length < scripts.length;

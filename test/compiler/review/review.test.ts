@@ -86,7 +86,7 @@ describe('after a change of the inventory', () => {
   const changed = written(filesOf({ ...lost, recovery: { deadlines: { stop: 77 } } }));
   afterAll(() => rmSync(changed, { recursive: true }));
 
-  test('a page that differs only in the token is not new', async () => {
+  test('a main section that differs only in the token is not new', async () => {
     const { result } = await reviewBundle(changed, await known());
     const pages = result?.fresh?.filter(({ name }) => name.startsWith('page ')) ?? [];
     expect(pages.length).toBeGreaterThan(0);
@@ -109,6 +109,35 @@ describe('after a change of the inventory', () => {
   });
 });
 
+test('--json follows the steps into their functions', async () => {
+  const { result } = await reviewBundle(bundle, null);
+  const [prepare, restore] = result?.kinds ?? [];
+  expect(prepare?.guards).toContain('require_quorum_lost');
+  expect(prepare?.commands).toContainEqual(expect.stringContaining('--force-new-cluster'));
+  expect(prepare?.waits).toContainEqual(
+    expect.objectContaining({ by: 'wait_for', seconds: '60 s' }),
+  );
+  expect(restore?.commands).toContainEqual(expect.stringContaining('snapshot restore'));
+  const mutating = result?.functions.filter(({ acts }) => acts).map(({ name }) => name);
+  expect(mutating).toContain('stop_service');
+  expect(mutating).not.toContain('require_quorum_lost');
+});
+
+test.each([lost, { servers: ['-', '-'] }] as const)(
+  'the reading list matches REVIEW.md: %j',
+  async (world) => {
+    const emitted = filesOf(world);
+    const directory = written(emitted);
+    const { result } = await reviewBundle(directory, null);
+    rmSync(directory, { recursive: true });
+    const rows = emitted
+      .find(({ path }) => path === 'REVIEW.md')
+      ?.text.match(/(?<=^\| \[ \] \| `)[^`]+/gmu);
+    expect(rows).toContain('recover.sh');
+    expect(result?.readingList.map(({ paths }) => paths[0])).toEqual(rows);
+  },
+);
+
 type Given = readonly [
   name: string,
   change: () => void,
@@ -117,10 +146,15 @@ type Given = readonly [
 ];
 
 test.each<Given>([
-  ['one byte of a page', () => edit(bundle, script, oneByte('page')), ['REV002'], [/^page /u]],
   [
-    'one byte of the frame',
-    () => edit(bundle, script, oneByte('frame')),
+    'one byte of a main section',
+    () => edit(bundle, script, oneByte('main')),
+    ['REV002'],
+    [/^page /u],
+  ],
+  [
+    'one byte of the runtime',
+    () => edit(bundle, script, oneByte('runtime')),
     ['REV002', 'REV005'],
     [/^function frame$/u],
   ],
