@@ -19,6 +19,7 @@ join_cluster() {
   if is "host/${host}/postgres" missing; then violation "${host} joins without Postgres, and will exit as a voter"; fi
   put "users/${cluster}/host-${host}" "joined-secret-of-${host}"
   put "record/${host}" "${mode}"
+  put "host/${host}/joined" yes
   give_certificates "${host}"
   give_config "${host}" "${mode}" "joined-secret-of-${host}"
   if [[ "${mode}" == server ]]; then join_as_voter "${cluster}" "${host}"; else put "host/${host}/cp" serving; fi

@@ -16,6 +16,7 @@ respond() {
   case "${COMMAND}" in
     ip | getent | connect | openssl | df | date | dpkg-query) "fake_${COMMAND//-/_}" "$@" ;;
     rsync) ;;
+    flock) exec flock --timeout 0.3 "${@:3}" ;;
     hostname) printf '%s\n' "${WORLD_HOST}" ;;
     touch) if [[ " $*" =~ \ (-r|--reference) ]]; then exec touch "$@"; else exec touch -d "@${CLOCK}" "$@"; fi ;;
     mv | rm)

@@ -90,7 +90,8 @@ replicate() {
   done
 }
 
-# A client writes to every cluster that has a leader. WORLD/acknowledged lists the writes: NUMBER CLUSTER.
+# A client writes to every cluster that has a leader. WORLD/acknowledged lists the writes:
+# NUMBER CLUSTER REVISION HOLDER...
 write_to_clusters() {
   local cluster number
   for cluster in "${STATE_DIR}"/members/*; do
@@ -101,8 +102,8 @@ write_to_clusters() {
     read_db "${DATA}/etcd/member/snap/db"
     next_number number write-number
     make_db "${DATA}/etcd/member/snap/db" "${cluster}" "$((DB[revision] + 1))" "${DB[writes]} ${number}"
+    printf '%s\n' "${number} ${cluster} $((DB[revision] + 1)) ${RUNNING[*]}" >>"${WORLD}/acknowledged"
     replicate "${RUNNING[@]}"
-    printf '%s %s\n' "${number}" "${cluster}" >>"${WORLD}/acknowledged"
   done
 }
 

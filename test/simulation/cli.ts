@@ -1,0 +1,69 @@
+// Runs seeds, keeps their transcripts, and prints one line for each.
+
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { createScenario } from './scenario.ts';
+import { simulate } from './simulate.ts';
+import { bundlesDirectory } from './world.ts';
+
+/** What runs without arguments. Between them, these seeds have both orchestrators and every kind of fault. */
+const defaultSeeds = ['1-6'];
+
+function parseSeeds(range: string): readonly number[] {
+  const [, first, last = first] = /^(\d+)(?:-(\d+))?$/u.exec(range) ?? [];
+  if (first === undefined || Number(last) < Number(first)) throw new Error(`not a seed or a range: ${range}`);
+  return Array.from({ length: Number(last) - Number(first) + 1 }, (_, index) => Number(first) + index);
+}
+
+/** A clean result counts only for the sources that produced it. */
+function hashSources(): string {
+  const hash = createHash('sha256');
+  for (const directory of ['compiler', 'templates', 'test/scripts/world', 'test/simulation']) {
+    for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()) {
+      const path = join(directory, name);
+      if (statSync(path).isFile() && !name.endsWith('.md')) hash.update(readFileSync(path));
+    }
+  }
+  return hash.digest('hex').slice(0, 12);
+}
+
+/** Of this process and its children. Linux counts in hundredths of a second. */
+function readProcessorSeconds(): number {
+  const fields = readFileSync('/proc/self/stat', 'utf8').split(' ').slice(13, 17);
+  return fields.reduce((sum, ticks) => sum + Number(ticks) / 100, 0);
+}
+
+function runSeed(seed: number, directory: string): boolean {
+  const scenario = createScenario(seed);
+  const transcript = [JSON.stringify(scenario)];
+  const started = readProcessorSeconds();
+  let isClean = true;
+  let verdict: string;
+  try {
+    verdict = simulate(scenario, (text) => transcript.push(text.replaceAll(`${bundlesDirectory}/`, '')));
+  } catch (error) {
+    isClean = false;
+    verdict = String(error instanceof Error ? error.message : error).replaceAll('\n', ' ');
+  }
+  const faults = transcript.flatMap((line) => /^FAULT (\S+)/u.exec(line)?.[1] ?? []);
+  const seconds = (readProcessorSeconds() - started).toFixed(1);
+  const traits = [scenario.orchestrator, `${scenario.hosts.length} hosts`, scenario.condition, ...faults];
+  const line = `${isClean ? 'ok' : 'not ok'} ${seed} (${traits.join(', ')}; ${seconds} s CPU): ${verdict}`;
+  console.log(line);
+  for (const kind of ['clean', 'failed']) rmSync(join(directory, `${seed}.${kind}`), { force: true });
+  writeFileSync(join(directory, `${seed}.${isClean ? 'clean' : 'failed'}`), `${transcript.join('\n')}\n\n${line}\n`);
+  return isClean;
+}
+
+const { values, positionals } = parseArgs({ options: { resume: { type: 'boolean' } }, allowPositionals: true });
+const seeds = (positionals.length > 0 ? positionals : defaultSeeds).flatMap(parseSeeds);
+const directory = join('.cache/simulation', hashSources());
+mkdirSync(directory, { recursive: true });
+console.log(`Transcripts: ${directory}`);
+const failed = seeds.filter(
+  (seed) => !(values.resume && existsSync(join(directory, `${seed}.clean`))) && !runSeed(seed, directory),
+);
+console.log(`simulation: ${seeds.length - failed.length} passed, ${failed.length} failed`);
+process.exitCode = failed.length > 0 ? 1 : 0;

@@ -1,0 +1,80 @@
+// Builds a seed's cluster and bundles, and causes its incident.
+
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { emitBundle } from '../../compiler/bundle/bundle.ts';
+import { loadTemplates } from '../../compiler/emit/templates.ts';
+import { parseInventory } from '../../compiler/inventory/parse.ts';
+import { buildPlans } from '../../compiler/pipeline/compile.ts';
+import { createInventory, type Scenario } from './scenario.ts';
+import { bundlesDirectory, changeWorld, resetWorld, runOnHost, writeWorld } from './world.ts';
+
+const templates = loadTemplates();
+
+/** Where the operator keeps a copy of the first host's backup. */
+export const offsiteBackup = join(bundlesDirectory, 'backup.tar');
+
+/**
+ * The path of a script that recovers on this host, compiling its bundle if necessary. A bundle from before the
+ * incident has a directory for each server, and one recover.sh above them.
+ */
+export function locateScript(scenario: Scenario, recoveryHost: string, script: string): string {
+  const directory = join(bundlesDirectory, recoveryHost);
+  const top = scenario.declaresFates ? directory : bundlesDirectory;
+  if (!existsSync(directory)) compileBundle(createInventory(scenario, recoveryHost), top);
+  return join(existsSync(join(top, script)) ? top : directory, script);
+}
+
+function compileBundle(inventory: object, directory: string): void {
+  const text = JSON.stringify(inventory);
+  const parsed = parseInventory(text, 'inventory.json');
+  if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
+  for (const file of emitBundle(buildPlans(parsed.inventory), text, templates)) {
+    mkdirSync(dirname(join(directory, file.path)), { recursive: true });
+    writeFileSync(join(directory, file.path), file.text, { mode: file.mode });
+  }
+}
+
+export function stageIncident(scenario: Scenario): void {
+  const { firstHost, hosts, site, faults } = scenario;
+  resetWorld();
+  const plan = locateScript(scenario, firstHost, 'plan.json');
+  changeWorld(`WORLD_VARIANT='${scenario.hasDatabase ? '' : 'no database'}'; build_cluster ${plan}; write_to_clusters`);
+  for (const [name, value] of Object.entries(site)) writeWorld(`state/${name}`, value);
+  for (const { id, fate } of hosts) writeWorld(`state/host/${id}/state`, fate);
+  takePrecautions(scenario);
+
+  const harm = {
+    running: 'cause_incident',
+    rebooted: `cause_incident; for host in $(hosts); do rebooted $host; done`,
+    lagging: `switched_off ${firstHost}; write_to_clusters; cause_incident`,
+    damaged: `cause_incident; damage_data ${firstHost}; rebooted ${firstHost}`,
+    'new machine': `cause_incident; replaced ${firstHost}`,
+  }[scenario.condition];
+  changeWorld(`write_to_clusters; ${harm}; settle_events`);
+
+  writeWorld('count', '0');
+  writeWorld('oversleep', '');
+  for (const { kind, change, target, seconds } of faults) {
+    writeWorld(`before-change-${change}`, `load simulation; inject ${kind} ${target} ${seconds}`);
+  }
+}
+
+/** Takes a backup if the incident will call for one, and installs the start guard. */
+function takePrecautions(scenario: Scenario): void {
+  const { firstHost, condition, hosts } = scenario;
+  const apply = (host: string, name: string) => {
+    const script = locateScript(scenario, firstHost, `before/${name}-on-${host}.sh`);
+    const { status, output } = runOnHost(host, `bash ${script} --apply`);
+    if (status !== 0) throw new Error(`${name} failed on ${host}:\n${output}`);
+  };
+  if (condition === 'damaged' || condition === 'new machine') {
+    apply(firstHost, 'snapshot');
+    changeWorld(`data_of ${firstHost}; cp -- "$DATA"/plan-recovery/snapshots/*.tar ${offsiteBackup}`);
+  }
+  if (!scenario.hasStartGuard) return;
+  for (const { id, mode, fate } of hosts) {
+    if (mode === 'server' && (fate === 'alive' || fate === 'returning')) apply(id, 'install-timer');
+  }
+  writeWorld('state/start-guard', 'installed');
+}

@@ -1,0 +1,123 @@
+// What must hold in every recovery, whatever goes wrong.
+
+import type { Scenario } from './scenario.ts';
+import { drainLines, listWorld, type Result, readHost, readLines, readWorld } from './world.ts';
+
+/** A broken invariant, as opposed to an error of the simulation. */
+export class Finding extends Error {}
+
+/**
+ * The world itself records split brain, data that is moved while in use, and a stop that costs the quorum.
+ * No script can avoid the last if a fault takes another voter between its check and the stop.
+ */
+export function checkViolations(wasDisturbed: boolean): void {
+  const [violation] = ['unsupported', 'violations']
+    .flatMap(drainLines)
+    .filter((line) => !(wasDisturbed && line.startsWith('a voter that the quorum needs')));
+  if (violation !== undefined) throw new Finding(violation);
+}
+
+export function checkSecrets({ output, calls }: Result): void {
+  const leak = [...output.split('\n'), ...calls.map(({ command }) => command)].find((text) =>
+    /secret-of-|database-secret|0s3cr3t|43fd95d275b5d48a/u.test(text),
+  );
+  if (leak !== undefined) throw new Finding(`a secret is visible: ${leak}`);
+}
+
+/** A script that refuses may have worked on copies in plan-recovery/, but has changed nothing else. */
+export function checkRefusal({ status, calls }: Result): void {
+  if (![64, 69, 77, 78].includes(status)) return;
+  // Every script, of the several that recover.sh runs, begins by taking the lock.
+  const start = calls.findLastIndex(({ command }) => command.startsWith('flock --timeout 10 '));
+  const change = calls.slice(Math.max(start, 0)).find(({ isChange, command }) => isChange && !isOnCopy(command));
+  if (change !== undefined) throw new Finding(`refused with status ${status} after a change: ${change.command}`);
+}
+
+function isOnCopy(command: string): boolean {
+  if (command.startsWith('mv ')) return /-- plan-recovery\/\S+ plan-recovery\//u.test(command);
+  return /^(?:mkdir |(?:rm|cp|etcd|etcdutl|etcdctl .*snapshot save) .*plan-recovery\/)/u.test(command);
+}
+
+function getCurrentCluster(): string {
+  return readWorld('state/current') || 'old';
+}
+
+export function checkQuorumReturned({ hosts }: Scenario): void {
+  if (!hosts.some(({ id }) => readHost(id, 'cp') === 'intact')) {
+    throw new Finding('the script says that quorum is not lost, but the original cluster has no leader');
+  }
+}
+
+export function checkFinished({ hosts, orchestrator }: Scenario): void {
+  const cluster = getCurrentCluster();
+  const members = readLines(`state/members/${cluster}`).map((line) => line.split('|')[2]);
+  const problems: string[] = [];
+  for (const { id, mode, fate } of hosts) {
+    if (readWorld(`state/record/${id}`) === '') {
+      if (fate === 'alive' || fate === 'returning') problems.push(`${id} has been removed`);
+      if (members.includes(id)) problems.push(`${id} is removed but still votes`);
+      continue;
+    }
+    if (readHost(id, 'cp') !== 'serving') problems.push(`${id} is ${readHost(id, 'cp')}`);
+    if (mode === 'server' && !members.includes(id)) problems.push(`${id} does not vote`);
+    // Removing a Swarm hold restarts the server, which two voters cannot afford.
+    if (orchestrator === 'systemd' || members.length !== 2) problems.push(...findLeftovers(id));
+  }
+  if (listWorld('state/node').some((node) => readWorld(`state/node/${node}/mark`) !== '')) {
+    problems.push('a node still has the recovery mark');
+  }
+  if (problems.length > 0) throw new Finding(`"finished", but ${problems.join('; ')}`);
+}
+
+function findLeftovers(host: string): readonly string[] {
+  const service = readHost(host, 'service');
+  return [
+    ...['env', 'labels', 'mounts', 'delay'].flatMap((name) => readLines(`state/service/${service}/${name}`)),
+    ...listWorld(`disk/${host}/etc/systemd/system/${service}.d`),
+    ...listWorld(`disk/${host}${readHost(host, 'data')}/plan-recovery`),
+  ]
+    .filter((setting) => /plan.recovery|MODE=server|^1s$|^in-progress$/u.test(setting))
+    .map((setting) => `${host} still has ${setting}`);
+}
+
+interface Write {
+  readonly id: string;
+  readonly cluster: string;
+  readonly revision: number;
+  readonly holders: readonly string[];
+}
+
+function readWrites(): readonly Write[] {
+  return readLines('acknowledged').map((line) => {
+    const [id = '', cluster = '', revision, ...holders] = line.split(' ');
+    return { id, cluster, revision: Number(revision), holders };
+  });
+}
+
+/** The acknowledged writes whose loss this run has truthfully announced, or the operator has accepted. */
+export function findReportedLosses(commandLine: string, { output }: Result): readonly string[] {
+  const revisionIn = (pattern: RegExp) => Number(pattern.exec(output)?.[1] ?? Infinity);
+  const backup = revisionIn(/^Data loss: every .* after revision (\d+)/mu);
+  const salvaged = revisionIn(/^Data loss: any change after revision (\d+)/mu);
+  const isLost = (host: string) => readHost(host, 'state') !== 'alive' || readHost(host, 'power') === 'off';
+  return readWrites()
+    .filter(
+      ({ cluster, revision, holders }) =>
+        revision > backup ||
+        (revision > salvaged && holders.every(isLost)) ||
+        (cluster !== 'old' && commandLine.includes('--drop-writes-since-restore')),
+    )
+    .map(({ id }) => id);
+}
+
+export function checkWrites({ hosts }: Scenario, reportedLosses: ReadonlySet<string>): void {
+  for (const { id: host, mode } of hosts) {
+    if (mode === 'client' || !['serving', 'intact'].includes(readHost(host, 'cp'))) continue;
+    const database = readWorld(`disk/${host}${readHost(host, 'data')}/etcd/member/snap/db`);
+    const kept = /^writes=(.*)/mu.exec(database)?.[1]?.split(' ') ?? [];
+    const lost = readWrites().find(({ id }) => !kept.includes(id) && !reportedLosses.has(id));
+    if (lost !== undefined) {
+      throw new Finding(`revision ${lost.revision}, held by ${lost.holders.join(', ')}, was lost without a report`);
+    }
+  }
+}

@@ -1,0 +1,169 @@
+// An operator who does what the scripts print, and knows only which machines are lost for good.
+
+import { Finding } from './invariants.ts';
+import type { Scenario } from './scenario.ts';
+import { changeWorld, readHost, type Result, runOnHost } from './world.ts';
+
+export interface Command {
+  readonly host: string;
+  /** recover.sh, or a script in the recovery host's bundle. */
+  readonly script: string;
+  readonly flags: Readonly<Record<string, string>>;
+}
+
+export type Ending = 'finished' | 'quorum returned';
+
+export interface Operator {
+  readonly scenario: Scenario;
+  /** The backup that was copied off the first host before the incident. */
+  readonly backup: string;
+  recoveryHost: string;
+  /** What the operator means to run, next command first. */
+  agenda: readonly Command[];
+}
+
+export function recoverOn(host: string, flags: Command['flags'] = {}): Command {
+  return { host, script: 'recover.sh', flags };
+}
+
+interface Situation {
+  readonly operator: Operator;
+  readonly command: Command;
+  readonly output: string;
+}
+
+/** Returns the commands that take the place of the one that has just run. */
+type Reaction = (situation: Situation, ...captured: string[]) => readonly Command[] | Ending;
+
+const again = ({ command }: Situation) => [command];
+
+function addFlag({ command }: Situation, flag: string, value: string): readonly Command[] {
+  return [{ ...command, flags: { ...command.flags, [flag]: value } }];
+}
+
+function waitAndRetry(situation: Situation): readonly Command[] {
+  changeWorld('tick 60');
+  return again(situation);
+}
+
+function runFirst({ command }: Situation, script: string): readonly Command[] {
+  return script === command.script ? [command] : [{ host: command.host, script, flags: {} }, command];
+}
+
+function powerOff(hosts: string): void {
+  for (const host of hosts.split(/[, ]/u)) changeWorld(`switched_off ${host}`);
+}
+
+function fateOf({ operator }: Situation, host: string) {
+  return operator.scenario.hosts.find(({ id }) => id === host)?.fate;
+}
+
+function hasLostDisk(situation: Situation, host: string): boolean {
+  const isNew = fateOf(situation, host) === 'replaced' && readHost(host, 'joined') === '';
+  return isNew || fateOf(situation, host) === 'gone';
+}
+
+function removeHosts(situation: Situation, hosts: readonly string[]): Command {
+  const intact = hosts.find((host) => !hasLostDisk(situation, host));
+  if (intact !== undefined && situation.operator.scenario.rejoin !== 'guide') {
+    throw new Finding(`the advice is to remove ${intact}, whose disk is intact`);
+  }
+  return recoverOn(situation.operator.recoveryHost, { '--gone': hosts.join(',') });
+}
+
+/** Goes to a host or, if it no longer exists, takes the alternative that the script must have offered. */
+function goTo(situation: Situation, host: string): Command {
+  if (fateOf(situation, host) !== 'gone') return recoverOn(host);
+  if (!situation.output.includes(`--gone ${host}`)) {
+    throw new Finding(`the only advice is to go to ${host}, which no longer exists`);
+  }
+  return removeHosts(situation, [host]);
+}
+
+/** Reactions to the last line of a successful run. */
+const handOvers: readonly (readonly [RegExp, Reaction])[] = [
+  [/^The recovery is finished/u, () => 'finished'],
+  [/and run: bash recover\.sh --gone (\S+)$/u, (situation, host) => [removeHosts(situation, [host]), situation.command]],
+  [/Log in to (\S+) .* --join (\S+)$/u, (_, host, client) => [recoverOn(host, { '--join': client })]],
+  [/Log in to (\S+) .*and run: bash recover\.sh$/u, (situation, host) => [goTo(situation, host)]],
+];
+
+/** Reactions to an error and its fix. The first match counts. */
+const fixes: readonly (readonly [RegExp, Reaction])[] = [
+  [
+    /then add --fenced (\S+)/u,
+    (situation, hosts) => {
+      powerOff(hosts);
+      return addFlag(situation, '--fenced', hosts);
+    },
+  ],
+  [/join-token -q (\w+)/u, (situation, role) => addFlag(situation, '--swarm-token-file', `/root/${role}-token`)],
+  [/add (--drop-writes-since-restore)/u, (situation, flag) => addFlag(situation, flag, '')],
+  [/add --accept-divergence (\S+)/u, (situation, database) => addFlag(situation, '--accept-divergence', database)],
+  [
+    /Fix: restore a backup: bash recover\.sh --from (.+)/u,
+    (situation, file) => addFlag(situation, '--from', file === 'FILE' ? situation.operator.backup : file),
+  ],
+  [
+    /Fix: (?:roll back here with (\S+), then )?recover on (\S+) with its bundle/u,
+    ({ command }, undo, host) => [...(undo ? [{ ...command, script: undo, flags: {} }] : []), { ...recoverOn(host), flags: { '--recovery-host': host } }],
+  ],
+  [/quorum is not lost/u, () => 'quorum returned'],
+  [/Fix: keep that cluster and roll back here with (\S+),/u, runFirst],
+  [/Fix: keep (?:it|that cluster);/u, () => []],
+  [/Fix: (?:finish it: |make sure that nobody is, then )?run (\S+-on-\S+\.sh) (?:again|first)/u, runFirst],
+  [
+    /Fix: (?:start it if it is stopped \()?((?:docker service|systemctl stop|rm -f) .*?)\)?, then run this/u,
+    (situation, typed) => {
+      runOnHost(situation.command.host, `export DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/nonexistent; ${typed}`);
+      return waitAndRetry(situation);
+    },
+  ],
+  [
+    /Fix: wait for (\S+) to start, or run recover\.sh there.*add --also/u,
+    (situation, list) => {
+      const hosts = list.split(',');
+      const intact = hosts.filter((host) => !hasLostDisk(situation, host));
+      if (intact.length > 0) return [...intact.map((host) => recoverOn(host)), situation.command];
+      return addFlag(situation, '--also', [situation.command.flags['--also'] ?? [], hosts].flat().join(','));
+    },
+  ],
+  [
+    /Fix: run on \S+: bash recover\.sh --gone (\S+); then on/u,
+    (situation, host) => [removeHosts(situation, [host]), recoverOn(host)],
+  ],
+  [/Fix: (?:finish phases 1 to 4 first: )?on (\S+), run bash recover\.sh/u, (situation, host) => [goTo(situation, host)]],
+  [/Fix: .*run bash recover\.sh there.*--gone (\S+)/u, (situation, host) => [goTo(situation, host)]],
+  [/healthy hosts: (\S+) .*\nFix: .*run bash recover\.sh there/u, (situation, host) => [goTo(situation, host)]],
+  [/running on (\S+).*\nFix: run bash recover\.sh there/u, (situation, host) => [goTo(situation, host)]],
+  [
+    /Fix: restart \S+ on (\S+), then/u,
+    (situation, host) => {
+      if (hasLostDisk(situation, host)) return [removeHosts(situation, [host])];
+      changeWorld(`rebooted ${host}; switched_on ${host}`);
+      return waitAndRetry(situation);
+    },
+  ],
+  [/Fix: .*run (?:this script|recover\.sh) again/iu, waitAndRetry],
+];
+
+/** Reads the output of the command at the top of the agenda, and updates the agenda. */
+export function followAdvice(operator: Operator, command: Command, { status, output }: Result): Ending | null {
+  const later = operator.agenda.slice(1);
+  // Unfinished business comes before a hand-over to the next host.
+  if (status === 0 && later.length > 0 && !/run: bash recover\.sh --(gone|join) \S+\n$/u.test(output)) {
+    operator.agenda = later;
+    return null;
+  }
+  const advice = (status === 0 ? output.trimEnd().split('\n') : output.match(/^ERROR: .*\nFix: .*/gmu))?.at(-1);
+  if (advice === undefined) throw new Finding(`exit status ${status} without advice`);
+  for (const [pattern, react] of status === 0 ? handOvers : fixes) {
+    const match = pattern.exec(advice);
+    if (match === null) continue;
+    const reaction = react({ operator, command, output }, ...match.slice(1));
+    if (typeof reaction === 'string') return reaction;
+    operator.agenda = [...reaction, ...later];
+    return null;
+  }
+  throw new Finding(`the operator cannot follow this advice: ${advice}`);
+}

@@ -1,0 +1,150 @@
+// Turns a seed into a cluster, an incident and a schedule of faults.
+
+import { createHash } from 'node:crypto';
+
+type Fate = 'alive' | 'returning' | 'replaced' | 'gone';
+
+interface Host {
+  readonly id: string;
+  readonly mode: 'server' | 'client';
+  readonly fate: Fate;
+}
+
+interface Fault {
+  readonly kind: 'kill' | 'pause' | 'undo' | 'power-cut' | 'reboot' | 'stall' | 'return';
+  /** It strikes just before the scripts make their change with this number. */
+  readonly change: number;
+  readonly target: string;
+  readonly seconds: number;
+}
+
+export interface Scenario {
+  readonly seed: number;
+  readonly orchestrator: 'swarm' | 'systemd';
+  readonly hosts: readonly Host[];
+  /** The host on which the operator begins, and what the incident did to it. */
+  readonly firstHost: string;
+  readonly condition: 'running' | 'rebooted' | 'lagging' | 'damaged' | 'new machine';
+  /** Whether the bundle is compiled after the incident, with the fates in the inventory. */
+  readonly declaresFates: boolean;
+  readonly hasStartGuard: boolean;
+  readonly hasDatabase: boolean;
+  readonly rejoin: 'evidence' | 'guide';
+  /** State files of the world that describe the site. */
+  readonly site: Readonly<Record<string, string>>;
+  readonly faults: readonly Fault[];
+}
+
+/** Each choice depends only on the seed and its own name, so adding one leaves the others as they are. */
+function createRandom(seed: number) {
+  const below = (name: string, limit: number) =>
+    createHash('sha256').update(`${seed} ${name}`).digest().readUInt32BE() % limit;
+  return {
+    below,
+    chance: (name: string, percent: number) => below(name, 100) < percent,
+    pick: <const T>(name: string, values: readonly T[]) => values[below(name, values.length)] as T,
+  };
+}
+
+type Random = ReturnType<typeof createRandom>;
+
+/** Some are prefixes of others, to catch matching by substring. */
+const serverIds = ['host-1', 'host-10', 'host-2', 'a-host-1', 'host-21', 'host-3', 'host-4'];
+
+export function createScenario(seed: number): Scenario {
+  const random = createRandom(seed);
+  const { pick, chance } = random;
+  const orchestrator = chance('systemd', 35) ? 'systemd' : 'swarm';
+  const servers = serverIds.slice(0, pick('servers', [2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 7]));
+  const firstHost = pick('first host', servers);
+  const condition = chance('unharmed', 45)
+    ? 'running'
+    : pick('condition', ['rebooted', 'lagging', 'damaged', 'new machine']);
+  const hosts = createHosts(random, servers, firstHost, condition);
+  return {
+    seed,
+    orchestrator,
+    hosts,
+    firstHost,
+    condition,
+    declaresFates: condition !== 'new machine' && chance('declared', 50),
+    hasStartGuard: orchestrator === 'systemd' && chance('guard', 40),
+    // A database cannot be recovered once the disks of all its nodes are lost.
+    hasDatabase: chance('database', 50) && condition !== 'new machine',
+    rejoin: chance('guide', 12) ? 'guide' : 'evidence',
+    site: {
+      'swarm-delay': pick('swarm delay', ['1', '1', '12', '45']),
+      'key-root': pick('key root', ['', '', 'pgedge']),
+      'utc-offset': orchestrator === 'systemd' ? pick('zone', ['Z', '+05:30', '-08:00']) : 'Z',
+    },
+    faults: createFaults(random, hosts, firstHost),
+  };
+}
+
+function createHosts(
+  { pick, below }: Random,
+  servers: readonly string[],
+  firstHost: string,
+  condition: Scenario['condition'],
+): readonly Host[] {
+  const mostSurvivors = Math.floor(servers.length / 2) - 1;
+  const survivors = servers
+    .filter((id) => id !== firstHost)
+    .sort((a, b) => below(`order ${a}`, 1000) - below(`order ${b}`, 1000))
+    .slice(0, condition === 'new machine' ? 0 : pick('survivors', [0, mostSurvivors, mostSurvivors]));
+  const fateOf = (id: string): Fate => {
+    if (id === firstHost || survivors.includes(id)) return 'alive';
+    return pick(`fate ${id}`, ['returning', 'returning', 'returning', 'returning', 'replaced', 'gone']);
+  };
+  const clients = ['client-1', 'client-11'].slice(0, pick('clients', [0, 0, 0, 1, 1, 2]));
+  return [
+    ...servers.map((id): Host => ({ id, mode: 'server', fate: fateOf(id) })),
+    ...clients.map((id): Host => ({ id, mode: 'client', fate: pick(id, ['alive', fateOf(id)]) })),
+  ];
+}
+
+function createFaults({ pick, below }: Random, hosts: readonly Host[], firstHost: string): readonly Fault[] {
+  // About as many changes as an undisturbed recovery makes.
+  const changes = 55 + 18 * hosts.filter(({ mode, fate }) => mode === 'server' && fate !== 'gone').length;
+  return Array.from({ length: pick('faults', [1, 2, 3, 3, 4, 5]) }, (_, index): Fault => {
+    const kind = pick(`kind ${index}`, ['kill', 'pause', 'undo', 'power-cut', 'reboot', 'stall', 'stall', 'return', 'return']);
+    const candidates = hosts.filter(({ fate }) => (kind === 'return' ? fate === 'returning' : fate !== 'gone'));
+    return {
+      kind,
+      change: 1 + below(`change ${index}`, changes),
+      target: candidates.length > 0 ? pick(`target ${index}`, candidates).id : firstHost,
+      seconds: pick(`seconds ${index}`, [4, 40, 250]),
+    };
+  }).sort((a, b) => a.change - b.change);
+}
+
+/** The inventory of a seed's cluster. `recoveryHost` matters only if it declares the fates. */
+export function createInventory(scenario: Scenario, recoveryHost: string): object {
+  const { pick, chance } = createRandom(scenario.seed);
+  const { orchestrator, hosts, declaresFates, rejoin } = scenario;
+  const address = pick('addresses', ['10.0.0.#', '10.0.0.#', '2001:db8::#', 'db#.example.com']);
+  const tls = { caCert: '/etc/api/ca.crt', clientCert: '/etc/api/client.crt', clientKey: '/etc/api/client.key' };
+  return {
+    cluster: 'acme',
+    orchestrator,
+    ...(orchestrator === 'swarm' && chance('stack file', 50) && { swarm: { stackFile: '/root/stack.yaml' } }),
+    ...(chance('https', 25) && { api: { scheme: 'https', ...tls } }),
+    hosts: hosts.map(({ id, mode, fate }, index) => ({
+      id,
+      mode,
+      addresses: [address.replace('#', String(index === 0 ? 1 : 9 + index))],
+      ...(declaresFates && { state: fate }),
+      ...(chance('path', 30) && { dataDirectory: "/srv/pg edge/o'brien" }),
+      ...(chance('ports', 25) && { ports: { api: 3100 + index } }),
+      ...(chance('machine id', 30) && { machineId: `6b1f0c52a9d84c0e9d3f27b41a5e8c0${index}` }),
+    })),
+    recovery: {
+      ...(declaresFates && { host: recoveryHost }),
+      rejoin,
+      ...(orchestrator === 'swarm' && { restart: pick('restart', ['rolling', 'rolling', 'all-at-once', 'none']) }),
+      ...(chance('no bump', 20) && { revisionBump: 'none' }),
+      ...(chance('no window', 20) && { tokenWindow: 0 }),
+      ...(chance('no rewrite', 20) && { rewriteMembership: 'skip' }),
+    },
+  };
+}
