@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # jq 1.6 takes ten times as long to start as 1.7, and would use most of the time of the fake world. The tests with
-# real etcd and the lab use the installed jq.
+# real etcd and the lab use the installed jq. The download includes a static bash, which starts twice as fast.
 #
 #   quick-jq.sh                  if jq 1.6 is installed, unpack a newer one from Debian into .cache
 #   quick-jq.sh DIRECTORY FILE   if that was done, make FILE the newer jq, with its libraries in DIRECTORY
@@ -11,7 +11,7 @@ cache="${PWD}/.cache/jq-1.7"
 if (($# == 0)); then
   version=$(jq --version)
   [[ "${version}" == jq-1.6 ]] || exit 0
-  bash test/packages.sh "${cache}" trixie jq libjq1 libonig5 libc6 patchelf libstdc++6 libgcc-s1 \
+  bash test/packages.sh "${cache}" trixie bash-static jq libjq1 libonig5 libc6 patchelf libstdc++6 libgcc-s1 \
     || echo 'Could not download a newer jq. The tests use jq 1.6 and take longer.' >&2
 elif [[ -d "${cache}" ]]; then
   directory="$1" file="$2"

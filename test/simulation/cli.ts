@@ -1,7 +1,15 @@
 // Runs seeds, keeps their transcripts, and prints one line for each.
 
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { createScenario } from './scenario.ts';
@@ -13,8 +21,12 @@ const defaultSeeds = ['1-6'];
 
 function parseSeeds(range: string): readonly number[] {
   const [, first, last = first] = /^(\d+)(?:-(\d+))?$/u.exec(range) ?? [];
-  if (first === undefined || Number(last) < Number(first)) throw new Error(`not a seed or a range: ${range}`);
-  return Array.from({ length: Number(last) - Number(first) + 1 }, (_, index) => Number(first) + index);
+  if (first === undefined || Number(last) < Number(first))
+    throw new Error(`not a seed or a range: ${range}`);
+  return Array.from(
+    { length: Number(last) - Number(first) + 1 },
+    (_, index) => Number(first) + index,
+  );
 }
 
 /** A clean result counts only for the sources that produced it. */
@@ -42,28 +54,43 @@ function runSeed(seed: number, directory: string): boolean {
   let isClean = true;
   let verdict: string;
   try {
-    verdict = simulate(scenario, (text) => transcript.push(text.replaceAll(`${bundlesDirectory}/`, '')));
+    verdict = simulate(scenario, (text) =>
+      transcript.push(text.replaceAll(`${bundlesDirectory}/`, '')),
+    );
   } catch (error) {
     isClean = false;
     verdict = String(error instanceof Error ? error.message : error).replaceAll('\n', ' ');
   }
   const faults = transcript.flatMap((line) => /^FAULT (\S+)/u.exec(line)?.[1] ?? []);
   const seconds = (readProcessorSeconds() - started).toFixed(1);
-  const traits = [scenario.orchestrator, `${scenario.hosts.length} hosts`, scenario.condition, ...faults];
+  const traits = [
+    scenario.orchestrator,
+    `${scenario.hosts.length} hosts`,
+    scenario.condition,
+    ...faults,
+  ];
   const line = `${isClean ? 'ok' : 'not ok'} ${seed} (${traits.join(', ')}; ${seconds} s CPU): ${verdict}`;
   console.log(line);
-  for (const kind of ['clean', 'failed']) rmSync(join(directory, `${seed}.${kind}`), { force: true });
-  writeFileSync(join(directory, `${seed}.${isClean ? 'clean' : 'failed'}`), `${transcript.join('\n')}\n\n${line}\n`);
+  for (const kind of ['clean', 'failed'])
+    rmSync(join(directory, `${seed}.${kind}`), { force: true });
+  writeFileSync(
+    join(directory, `${seed}.${isClean ? 'clean' : 'failed'}`),
+    `${transcript.join('\n')}\n\n${line}\n`,
+  );
   return isClean;
 }
 
-const { values, positionals } = parseArgs({ options: { resume: { type: 'boolean' } }, allowPositionals: true });
+const { values, positionals } = parseArgs({
+  options: { resume: { type: 'boolean' } },
+  allowPositionals: true,
+});
 const seeds = (positionals.length > 0 ? positionals : defaultSeeds).flatMap(parseSeeds);
 const directory = join('.cache/simulation', hashSources());
 mkdirSync(directory, { recursive: true });
 console.log(`Transcripts: ${directory}`);
 const failed = seeds.filter(
-  (seed) => !(values.resume && existsSync(join(directory, `${seed}.clean`))) && !runSeed(seed, directory),
+  (seed) =>
+    !(values.resume && existsSync(join(directory, `${seed}.clean`))) && !runSeed(seed, directory),
 );
 console.log(`simulation: ${seeds.length - failed.length} passed, ${failed.length} failed`);
 process.exitCode = failed.length > 0 ? 1 : 0;

@@ -39,7 +39,9 @@ export function stageIncident(scenario: Scenario): void {
   const { firstHost, hosts, site, faults } = scenario;
   resetWorld();
   const plan = locateScript(scenario, firstHost, 'plan.json');
-  changeWorld(`WORLD_VARIANT='${scenario.hasDatabase ? '' : 'no database'}'; build_cluster ${plan}; write_to_clusters`);
+  changeWorld(
+    `WORLD_VARIANT='${scenario.hasDatabase ? '' : 'no database'}'; build_cluster ${plan}; write_to_clusters`,
+  );
   for (const [name, value] of Object.entries(site)) writeWorld(`state/${name}`, value);
   for (const { id, fate } of hosts) writeWorld(`state/host/${id}/state`, fate);
   takePrecautions(scenario);
@@ -70,7 +72,9 @@ function takePrecautions(scenario: Scenario): void {
   };
   if (condition === 'damaged' || condition === 'new machine') {
     apply(firstHost, 'snapshot');
-    changeWorld(`data_of ${firstHost}; cp -- "$DATA"/plan-recovery/snapshots/*.tar ${offsiteBackup}`);
+    changeWorld(
+      `data_of ${firstHost}; cp -- "$DATA"/plan-recovery/snapshots/*.tar ${offsiteBackup}`,
+    );
   }
   if (!scenario.hasStartGuard) return;
   for (const { id, mode, fate } of hosts) {

@@ -29,13 +29,18 @@ export function checkRefusal({ status, calls }: Result): void {
   if (![64, 69, 77, 78].includes(status)) return;
   // Every script, of the several that recover.sh runs, begins by taking the lock.
   const start = calls.findLastIndex(({ command }) => command.startsWith('flock --timeout 10 '));
-  const change = calls.slice(Math.max(start, 0)).find(({ isChange, command }) => isChange && !isOnCopy(command));
-  if (change !== undefined) throw new Finding(`refused with status ${status} after a change: ${change.command}`);
+  const change = calls
+    .slice(Math.max(start, 0))
+    .find(({ isChange, command }) => isChange && !isOnCopy(command));
+  if (change !== undefined)
+    throw new Finding(`refused with status ${status} after a change: ${change.command}`);
 }
 
 function isOnCopy(command: string): boolean {
   if (command.startsWith('mv ')) return /-- plan-recovery\/\S+ plan-recovery\//u.test(command);
-  return /^(?:mkdir |(?:rm|cp|etcd|etcdutl|etcdctl .*snapshot save) .*plan-recovery\/)/u.test(command);
+  return /^(?:mkdir |(?:rm|cp|etcd|etcdutl|etcdctl .*snapshot save) .*plan-recovery\/)/u.test(
+    command,
+  );
 }
 
 function getCurrentCluster(): string {
@@ -44,7 +49,9 @@ function getCurrentCluster(): string {
 
 export function checkQuorumReturned({ hosts }: Scenario): void {
   if (!hosts.some(({ id }) => readHost(id, 'cp') === 'intact')) {
-    throw new Finding('the script says that quorum is not lost, but the original cluster has no leader');
+    throw new Finding(
+      'the script says that quorum is not lost, but the original cluster has no leader',
+    );
   }
 }
 
@@ -72,7 +79,9 @@ export function checkFinished({ hosts, orchestrator }: Scenario): void {
 function findLeftovers(host: string): readonly string[] {
   const service = readHost(host, 'service');
   return [
-    ...['env', 'labels', 'mounts', 'delay'].flatMap((name) => readLines(`state/service/${service}/${name}`)),
+    ...['env', 'labels', 'mounts', 'delay'].flatMap((name) =>
+      readLines(`state/service/${service}/${name}`),
+    ),
     ...listWorld(`disk/${host}/etc/systemd/system/${service}.d`),
     ...listWorld(`disk/${host}${readHost(host, 'data')}/plan-recovery`),
   ]
@@ -99,7 +108,8 @@ export function findReportedLosses(commandLine: string, { output }: Result): rea
   const revisionIn = (pattern: RegExp) => Number(pattern.exec(output)?.[1] ?? Infinity);
   const backup = revisionIn(/^Data loss: every .* after revision (\d+)/mu);
   const salvaged = revisionIn(/^Data loss: any change after revision (\d+)/mu);
-  const isLost = (host: string) => readHost(host, 'state') !== 'alive' || readHost(host, 'power') === 'off';
+  const isLost = (host: string) =>
+    readHost(host, 'state') !== 'alive' || readHost(host, 'power') === 'off';
   return readWrites()
     .filter(
       ({ cluster, revision, holders }) =>
@@ -117,7 +127,9 @@ export function checkWrites({ hosts }: Scenario, reportedLosses: ReadonlySet<str
     const kept = /^writes=(.*)/mu.exec(database)?.[1]?.split(' ') ?? [];
     const lost = readWrites().find(({ id }) => !kept.includes(id) && !reportedLosses.has(id));
     if (lost !== undefined) {
-      throw new Finding(`revision ${lost.revision}, held by ${lost.holders.join(', ')}, was lost without a report`);
+      throw new Finding(
+        `revision ${lost.revision}, held by ${lost.holders.join(', ')}, was lost without a report`,
+      );
     }
   }
 }

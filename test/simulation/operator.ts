@@ -2,7 +2,7 @@
 
 import { Finding } from './invariants.ts';
 import type { Scenario } from './scenario.ts';
-import { changeWorld, readHost, type Result, runOnHost } from './world.ts';
+import { changeWorld, type Result, readHost, runOnHost } from './world.ts';
 
 export interface Command {
   readonly host: string;
@@ -47,7 +47,9 @@ function waitAndRetry(situation: Situation): readonly Command[] {
 }
 
 function runFirst({ command }: Situation, script: string): readonly Command[] {
-  return script === command.script ? [command] : [{ host: command.host, script, flags: {} }, command];
+  return script === command.script
+    ? [command]
+    : [{ host: command.host, script, flags: {} }, command];
 }
 
 function powerOff(hosts: string): void {
@@ -83,8 +85,14 @@ function goTo(situation: Situation, host: string): Command {
 /** Reactions to the last line of a successful run. */
 const handOvers: readonly (readonly [RegExp, Reaction])[] = [
   [/^The recovery is finished/u, () => 'finished'],
-  [/and run: bash recover\.sh --gone (\S+)$/u, (situation, host) => [removeHosts(situation, [host]), situation.command]],
-  [/Log in to (\S+) .* --join (\S+)$/u, (_, host, client) => [recoverOn(host, { '--join': client })]],
+  [
+    /and run: bash recover\.sh --gone (\S+)$/u,
+    (situation, host) => [removeHosts(situation, [host]), situation.command],
+  ],
+  [
+    /Log in to (\S+) .* --join (\S+)$/u,
+    (_, host, client) => [recoverOn(host, { '--join': client })],
+  ],
   [/Log in to (\S+) .*and run: bash recover\.sh$/u, (situation, host) => [goTo(situation, host)]],
 ];
 
@@ -97,25 +105,41 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
       return addFlag(situation, '--fenced', hosts);
     },
   ],
-  [/join-token -q (\w+)/u, (situation, role) => addFlag(situation, '--swarm-token-file', `/root/${role}-token`)],
+  [
+    /join-token (?:-q )?(\w+)/u,
+    (situation, role) => addFlag(situation, '--swarm-token-file', `/root/${role}-token`),
+  ],
   [/add (--drop-writes-since-restore)/u, (situation, flag) => addFlag(situation, flag, '')],
-  [/add --accept-divergence (\S+)/u, (situation, database) => addFlag(situation, '--accept-divergence', database)],
+  [
+    /add --accept-divergence (\S+)/u,
+    (situation, database) => addFlag(situation, '--accept-divergence', database),
+  ],
   [
     /Fix: restore a backup: bash recover\.sh --from (.+)/u,
-    (situation, file) => addFlag(situation, '--from', file === 'FILE' ? situation.operator.backup : file),
+    (situation, file) =>
+      addFlag(situation, '--from', file === 'FILE' ? situation.operator.backup : file),
   ],
   [
     /Fix: (?:roll back here with (\S+), then )?recover on (\S+) with its bundle/u,
-    ({ command }, undo, host) => [...(undo ? [{ ...command, script: undo, flags: {} }] : []), { ...recoverOn(host), flags: { '--recovery-host': host } }],
+    ({ command }, undo, host) => [
+      ...(undo ? [{ ...command, script: undo, flags: {} }] : []),
+      { ...recoverOn(host), flags: { '--recovery-host': host } },
+    ],
   ],
   [/quorum is not lost/u, () => 'quorum returned'],
   [/Fix: keep that cluster and roll back here with (\S+),/u, runFirst],
   [/Fix: keep (?:it|that cluster);/u, () => []],
-  [/Fix: (?:finish it: |make sure that nobody is, then )?run (\S+-on-\S+\.sh) (?:again|first)/u, runFirst],
+  [
+    /Fix: (?:finish it: |make sure that nobody is, then )?run (\S+-on-\S+\.sh) (?:again|first)/u,
+    runFirst,
+  ],
   [
     /Fix: (?:start it if it is stopped \()?((?:docker service|systemctl stop|rm -f) .*?)\)?, then run this/u,
     (situation, typed) => {
-      runOnHost(situation.command.host, `export DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/nonexistent; ${typed}`);
+      runOnHost(
+        situation.command.host,
+        `export DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/nonexistent; ${typed}`,
+      );
       return waitAndRetry(situation);
     },
   ],
@@ -125,17 +149,33 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
       const hosts = list.split(',');
       const intact = hosts.filter((host) => !hasLostDisk(situation, host));
       if (intact.length > 0) return [...intact.map((host) => recoverOn(host)), situation.command];
-      return addFlag(situation, '--also', [situation.command.flags['--also'] ?? [], hosts].flat().join(','));
+      return addFlag(
+        situation,
+        '--also',
+        [situation.command.flags['--also'] ?? [], hosts].flat().join(','),
+      );
     },
   ],
   [
     /Fix: run on \S+: bash recover\.sh --gone (\S+); then on/u,
     (situation, host) => [removeHosts(situation, [host]), recoverOn(host)],
   ],
-  [/Fix: (?:finish phases 1 to 4 first: )?on (\S+), run bash recover\.sh/u, (situation, host) => [goTo(situation, host)]],
-  [/Fix: .*run bash recover\.sh there.*--gone (\S+)/u, (situation, host) => [goTo(situation, host)]],
-  [/healthy hosts: (\S+) .*\nFix: .*run bash recover\.sh there/u, (situation, host) => [goTo(situation, host)]],
-  [/running on (\S+).*\nFix: run bash recover\.sh there/u, (situation, host) => [goTo(situation, host)]],
+  [
+    /Fix: (?:finish phases 1 to 4 first: )?on (\S+), run bash recover\.sh/u,
+    (situation, host) => [goTo(situation, host)],
+  ],
+  [
+    /Fix: .*run bash recover\.sh there.*--gone (\S+)/u,
+    (situation, host) => [goTo(situation, host)],
+  ],
+  [
+    /healthy hosts: (\S+) .*\nFix: .*run bash recover\.sh there/u,
+    (situation, host) => [goTo(situation, host)],
+  ],
+  [
+    /running on (\S+).*\nFix: run bash recover\.sh there/u,
+    (situation, host) => [goTo(situation, host)],
+  ],
   [
     /Fix: restart \S+ on (\S+), then/u,
     (situation, host) => {
@@ -148,14 +188,24 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
 ];
 
 /** Reads the output of the command at the top of the agenda, and updates the agenda. */
-export function followAdvice(operator: Operator, command: Command, { status, output }: Result): Ending | null {
+export function followAdvice(
+  operator: Operator,
+  command: Command,
+  { status, output }: Result,
+): Ending | null {
   const later = operator.agenda.slice(1);
   // Unfinished business comes before a hand-over to the next host.
-  if (status === 0 && later.length > 0 && !/run: bash recover\.sh --(gone|join) \S+\n$/u.test(output)) {
+  if (
+    status === 0 &&
+    later.length > 0 &&
+    !/run: bash recover\.sh --(gone|join) \S+\n$/u.test(output)
+  ) {
     operator.agenda = later;
     return null;
   }
-  const advice = (status === 0 ? output.trimEnd().split('\n') : output.match(/^ERROR: .*\nFix: .*/gmu))?.at(-1);
+  const advice = (
+    status === 0 ? output.trimEnd().split('\n') : output.match(/^ERROR: .*\nFix: .*/gmu)
+  )?.at(-1);
   if (advice === undefined) throw new Finding(`exit status ${status} without advice`);
   for (const [pattern, react] of status === 0 ? handOvers : fixes) {
     const match = pattern.exec(advice);

@@ -91,10 +91,20 @@ function createHosts(
   const survivors = servers
     .filter((id) => id !== firstHost)
     .sort((a, b) => below(`order ${a}`, 1000) - below(`order ${b}`, 1000))
-    .slice(0, condition === 'new machine' ? 0 : pick('survivors', [0, mostSurvivors, mostSurvivors]));
+    .slice(
+      0,
+      condition === 'new machine' ? 0 : pick('survivors', [0, mostSurvivors, mostSurvivors]),
+    );
   const fateOf = (id: string): Fate => {
     if (id === firstHost || survivors.includes(id)) return 'alive';
-    return pick(`fate ${id}`, ['returning', 'returning', 'returning', 'returning', 'replaced', 'gone']);
+    return pick(`fate ${id}`, [
+      'returning',
+      'returning',
+      'returning',
+      'returning',
+      'replaced',
+      'gone',
+    ]);
   };
   const clients = ['client-1', 'client-11'].slice(0, pick('clients', [0, 0, 0, 1, 1, 2]));
   return [
@@ -103,19 +113,41 @@ function createHosts(
   ];
 }
 
-function createFaults({ pick, below }: Random, hosts: readonly Host[], firstHost: string): readonly Fault[] {
+function createFaults(
+  { pick, below }: Random,
+  hosts: readonly Host[],
+  firstHost: string,
+): readonly Fault[] {
   // About as many changes as an undisturbed recovery makes.
-  const changes = 55 + 18 * hosts.filter(({ mode, fate }) => mode === 'server' && fate !== 'gone').length;
-  return Array.from({ length: pick('faults', [1, 2, 3, 3, 4, 5]) }, (_, index): Fault => {
-    const kind = pick(`kind ${index}`, ['kill', 'pause', 'undo', 'power-cut', 'reboot', 'stall', 'stall', 'return', 'return']);
-    const candidates = hosts.filter(({ fate }) => (kind === 'return' ? fate === 'returning' : fate !== 'gone'));
-    return {
-      kind,
-      change: 1 + below(`change ${index}`, changes),
-      target: candidates.length > 0 ? pick(`target ${index}`, candidates).id : firstHost,
-      seconds: pick(`seconds ${index}`, [4, 40, 250]),
-    };
-  }).sort((a, b) => a.change - b.change);
+  const changes =
+    55 + 18 * hosts.filter(({ mode, fate }) => mode === 'server' && fate !== 'gone').length;
+  return (
+    Array.from({ length: pick('faults', [1, 2, 3, 3, 4, 5]) }, (_, index): Fault => {
+      const kind = pick(`kind ${index}`, [
+        'kill',
+        'pause',
+        'undo',
+        'power-cut',
+        'reboot',
+        'stall',
+        'stall',
+        'return',
+        'return',
+      ]);
+      const candidates = hosts.filter(({ fate }) =>
+        kind === 'return' ? fate === 'returning' : fate !== 'gone',
+      );
+      return {
+        kind,
+        change: 1 + below(`change ${index}`, changes),
+        target: candidates.length > 0 ? pick(`target ${index}`, candidates).id : firstHost,
+        seconds: pick(`seconds ${index}`, [4, 40, 250]),
+      };
+    })
+      .sort((a, b) => a.change - b.change)
+      // A script that was interrupted repeats some of its changes.
+      .map((fault, index) => ({ ...fault, change: fault.change + 6 * index }))
+  );
 }
 
 /** The inventory of a seed's cluster. `recoveryHost` matters only if it declares the fates. */
@@ -123,11 +155,16 @@ export function createInventory(scenario: Scenario, recoveryHost: string): objec
   const { pick, chance } = createRandom(scenario.seed);
   const { orchestrator, hosts, declaresFates, rejoin } = scenario;
   const address = pick('addresses', ['10.0.0.#', '10.0.0.#', '2001:db8::#', 'db#.example.com']);
-  const tls = { caCert: '/etc/api/ca.crt', clientCert: '/etc/api/client.crt', clientKey: '/etc/api/client.key' };
+  const tls = {
+    caCert: '/etc/api/ca.crt',
+    clientCert: '/etc/api/client.crt',
+    clientKey: '/etc/api/client.key',
+  };
   return {
     cluster: 'acme',
     orchestrator,
-    ...(orchestrator === 'swarm' && chance('stack file', 50) && { swarm: { stackFile: '/root/stack.yaml' } }),
+    ...(orchestrator === 'swarm' &&
+      chance('stack file', 50) && { swarm: { stackFile: '/root/stack.yaml' } }),
     ...(chance('https', 25) && { api: { scheme: 'https', ...tls } }),
     hosts: hosts.map(({ id, mode, fate }, index) => ({
       id,
@@ -141,7 +178,9 @@ export function createInventory(scenario: Scenario, recoveryHost: string): objec
     recovery: {
       ...(declaresFates && { host: recoveryHost }),
       rejoin,
-      ...(orchestrator === 'swarm' && { restart: pick('restart', ['rolling', 'rolling', 'all-at-once', 'none']) }),
+      ...(orchestrator === 'swarm' && {
+        restart: pick('restart', ['rolling', 'rolling', 'all-at-once', 'none']),
+      }),
       ...(chance('no bump', 20) && { revisionBump: 'none' }),
       ...(chance('no window', 20) && { tokenWindow: 0 }),
       ...(chance('no rewrite', 20) && { rewriteMembership: 'skip' }),

@@ -1,7 +1,16 @@
 // Plays one seed: the operator runs commands and faults strike, until the recovery ends or an invariant breaks.
 
 import { locateScript, offsiteBackup, stageIncident } from './incident.ts';
-import { checkFinished, checkQuorumReturned, checkRefusal, checkSecrets, checkViolations, checkWrites, Finding, findReportedLosses } from './invariants.ts';
+import {
+  checkFinished,
+  checkQuorumReturned,
+  checkRefusal,
+  checkSecrets,
+  checkViolations,
+  checkWrites,
+  Finding,
+  findReportedLosses,
+} from './invariants.ts';
 import { type Command, type Ending, followAdvice, type Operator, recoverOn } from './operator.ts';
 import type { Scenario } from './scenario.ts';
 import { changeWorld, drainLines, listWorld, runOnHost } from './world.ts';
@@ -13,7 +22,12 @@ const repeatLimit = 4;
 export function simulate(scenario: Scenario, print: (text: string) => void): Ending {
   stageIncident(scenario);
   const { firstHost } = scenario;
-  const operator: Operator = { scenario, backup: offsiteBackup, recoveryHost: firstHost, agenda: [recoverOn(firstHost)] };
+  const operator: Operator = {
+    scenario,
+    backup: offsiteBackup,
+    recoveryHost: firstHost,
+    agenda: [recoverOn(firstHost)],
+  };
   const reportedLosses = new Set<string>();
   let outcomes: string[] = [];
   let ending: Ending | null = null;
@@ -36,7 +50,10 @@ export function simulate(scenario: Scenario, print: (text: string) => void): End
 
     const outcome = `${command.host} ${command.script}: ${/^ERROR: .*/mu.exec(result.output)?.[0] ?? result.output.trimEnd().split('\n').at(-1)}`;
     outcomes = faults.length > 0 || wasStalled ? [] : [...outcomes, outcome];
-    if (outcomes.filter((other) => other === outcome).length >= repeatLimit || outcomes.length > 60) {
+    if (
+      outcomes.filter((other) => other === outcome).length >= repeatLimit ||
+      outcomes.length > 60
+    ) {
       throw new Finding(`the advice leads in a circle: ${outcome}`);
     }
 
@@ -54,12 +71,18 @@ export function simulate(scenario: Scenario, print: (text: string) => void): End
 
 function formatCommand({ scenario, recoveryHost }: Operator, { script, flags }: Command): string {
   const path = locateScript(scenario, recoveryHost, script);
-  return ['bash', path, script === 'recover.sh' ? '--yes' : '--apply', ...Object.entries(flags).flat()].join(' ');
+  return [
+    'bash',
+    path,
+    script === 'recover.sh' ? '--yes' : '--apply',
+    ...Object.entries(flags).flat(),
+  ].join(' ');
 }
 
 /** Every script's header says to run it again if it was interrupted, so the command stays on the agenda. */
 function resumeAfterKill(operator: Operator, { host }: Command, fault: string | undefined): void {
   if (fault === 'power-cut') changeWorld(`rebooted ${host}`);
   if (fault === 'pause') changeWorld('tick 7200');
-  if (fault === 'undo') operator.agenda = [{ host, script: `undo/undo-on-${host}.sh`, flags: {} }, ...operator.agenda];
+  if (fault === 'undo')
+    operator.agenda = [{ host, script: `undo/undo-on-${host}.sh`, flags: {} }, ...operator.agenda];
 }

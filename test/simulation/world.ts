@@ -71,13 +71,17 @@ export function changeWorld(code: string): void {
 /** Runs a shell command as root on a machine. */
 export function runOnHost(host: string, command: string): Result {
   writeFileSync(join(root, 'journal'), '');
-  const { status, stdout } = spawnSync(join(suite, 'world/enter'), ['bash', '-c', `exec 2>&1; ${command}`], {
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'ignore'],
-    env: { ...process.env, WORLD_HOST: host },
-    timeout: 30 * 60_000,
-    killSignal: 'SIGKILL',
-  });
+  const { status, stdout } = spawnSync(
+    join(suite, 'world/enter'),
+    ['bash', '-c', `exec 2>&1; ${command}`],
+    {
+      encoding: 'utf8',
+      stdio: ['ignore', 'pipe', 'ignore'],
+      env: { ...process.env, WORLD_HOST: host },
+      timeout: 30 * 60_000,
+      killSignal: 'SIGKILL',
+    },
+  );
   if (status === null) throw new Error(`"${command}" did not exit on ${host}`);
   for (const directory of [memory, join(root, 'processes')]) emptyDirectory(directory);
   const calls = readWorld('journal')

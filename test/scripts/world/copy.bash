@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# copy_world FROM TO: also the seals of phase 1, which name the files of the data by their inodes.
+# copy_world FROM TO. A phase 1 checkpoint identifies the data by inode, so it is rewritten to match the copy.
 copy_world() {
   local seal folder run old sum copied
   cp -a -- "$1" "$2"

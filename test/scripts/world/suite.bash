@@ -2,11 +2,12 @@
 # What all worlds of a test run share, in WORLD_SUITE: the machines' commands, a CA, and recorded API responses.
 
 create_suite() {
-  local repository="$1"
+  local repository="$1" static_bash="$1/.cache/jq-1.7/usr/bin/bash-static"
   mkdir -p "${WORLD_SUITE}"/{bin,ca,holders,machine,played,tools}
   cp -r -- "${repository}/test/scripts/world" "${WORLD_SUITE}/"
   install_commands
   bash "${repository}/test/scripts/quick-jq.sh" "${WORLD_SUITE}/jq" "${WORLD_SUITE}/tools/jq"
+  if [[ -e "${static_bash}" ]]; then cp -- "${static_bash}" "${WORLD_SUITE}/tools/bash"; fi
   create_authorities
   extract_answers "${repository}/test/fixtures/recordings"
 }

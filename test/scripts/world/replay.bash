@@ -1,0 +1,138 @@
+# shellcheck shell=bash
+# For bats: replays a plan up to a given script.
+
+# Prints the bundle that contains a script.
+bundle_of() {
+  local folder="${1%/*}"
+  while [[ ! -e "${GENERATED}/${folder}/plan.json" ]]; do
+    folder="${folder%/*}"
+  done
+  printf '%s\n' "${folder}"
+}
+
+# script_of ROLE [SUBJECT]: the path of that script in the bundle.
+script_of() {
+  jq -r --arg role "$1" --arg subject "${2:-}" '.scripts
+    | map(select(.role == $role and ($subject == "" or .subject == $subject)))[0].path' "${plan}"
+}
+
+# way_to BUNDLE/SCRIPT prints the scripts that run before it. An if-needed script replaces its host's reattachment.
+way_to() {
+  jq -r --arg path "${1#"${bundle}/"}" '
+    [.scripts[] | select(.order != null)] as $turns
+    | ($turns[] | select(.path == $path)) as $turn
+    | $turns[] | select(.order < $turn.order)
+    | select(.when == "always" or (.subject == $turn.subject and $turn.when == "if-needed"))
+    | select($turn.when == "always" or .subject != $turn.subject
+        or (.role | IN("reattach", "client") | not))
+    | .path' "${plan}"
+}
+
+# play SCRIPT... builds the world that results from applying these scripts in order.
+play() {
+  if (($# == 0)); then
+    build_world "${bundle}"
+  else
+    kept play_last "$@"
+  fi
+}
+
+play_last() {
+  local -a scripts=("$@")
+  play "${scripts[@]:0:$#-1}"
+  act_on "${scripts[-1]}"
+}
+
+# act_on SCRIPT applies it, and fails the test unless it succeeds.
+act_on() {
+  prepare_machine "$1"
+  run_script "${bundle}/$1" --apply "${OPTIONS_FOR[@]}"
+  [[ "${status}" == 0 ]] || fail "on the way: $1 ended with ${status}
+${output}"
+  settle
+}
+
+# Switches on the machines that a script needs, switches off one that it removes, and sets OPTIONS_FOR.
+prepare_machine() {
+  local role host subject
+  read -r role host subject < <(jq -r --arg path "$1" '.scripts[] | select(.path == $path)
+    | "\(.role) \(.host) \(.subject)"' "${plan}")
+  switch_on "${host}"
+  case "${role}" in
+    remove) in_world switched_off "${subject}" ;;
+    clients)
+      for host in $(jq -r '.cluster.hosts[] | select(.mode == "client" and .state != "gone").id' "${plan}"); do
+        switch_on "${host}"
+      done
+      ;;
+    *) switch_on "${subject}" ;;
+  esac
+  options_for "${bundle}/$1"
+}
+
+# world_for BUNDLE SCRIPT: a world in which the script is the next one.
+world_for() {
+  local -a way=()
+  bundle="$1"
+  plan="${GENERATED}/${bundle}/plan.json"
+  mapfile -t way < <(way_to "$1/$2")
+  play "${way[@]}"
+  prepare_machine "$2"
+}
+
+# killed_at PATTERN BUNDLE/SCRIPT [OPTION...] applies it, and kills it just before the first change that matches.
+killed_at() {
+  printf '%s\n' "$1" >"${WORLD}/die"
+  run_script "$2" --apply "${@:3}"
+  rm -f -- "${WORLD}/die"
+  assert_ended 137
+  end_world
+  settle
+}
+
+# Asserts that a dry run changes nothing, that --apply succeeds, and that a second --apply changes nothing.
+look_act_again() {
+  fingerprint >"${WORLD}/tmp/before"
+  : >"${WORLD}/journal"
+  run_script "$1" "${OPTIONS_FOR[@]}"
+  assert_ended 3
+  assert_line --partial 'With --apply, this script will:'
+  assert_equal "$(changes)" ''
+  assert_unchanged "${WORLD}/tmp/before"
+  assert_sound
+
+  run_script "$1" --apply "${OPTIONS_FOR[@]}"
+  assert_ended 0
+  assert_line --partial '  Done. Next: '
+  assert_sound
+  remember applied
+  settle
+
+  fingerprint | lasting >"${WORLD}/tmp/before"
+  : >"${WORLD}/journal"
+  options_for "$1"
+  run_script "$1" --apply "${OPTIONS_FOR[@]}"
+  assert_ended 0
+  settle
+  fingerprint | lasting | diff "${WORLD}/tmp/before" - || fail "a second run has changed this: ${output}"
+  assert_sound
+  remember again
+}
+
+# remember NAME saves the last output for tests that get a copy of this world.
+remember() {
+  mkdir -p "${WORLD}/said"
+  printf '%s\n' "${output}" >"${WORLD}/said/$1"
+}
+
+# proved BUNDLE/SCRIPT [SETUP] builds the world after look_act_again. SETUP replaces world_for.
+proved() {
+  bundle=$(bundle_of "$1")
+  plan="${GENERATED}/${bundle}/plan.json"
+  kept prove "${1#"${bundle}/"}" "${2:-world_for}"
+}
+
+prove() {
+  "$2" "${bundle}" "$1"
+  look_act_again "${bundle}/$1"
+}
