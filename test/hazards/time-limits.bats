@@ -23,6 +23,7 @@ load ../scripts/case
 
 @test "the temporary etcd may take minutes to open a large database" {
   world_before "${rewrite}"
+  truncate -s 8G "$(here etcd/member/snap/db)"
   fault 'etcdctl *get plan-recovery' hang '' 15
   applied "${rewrite}"
 }

@@ -90,12 +90,15 @@ back_up_and_lose_quorum() {
   refused_with 78 'host-2 has newer data: revision 4322, against 4321' "${prepare}" --fenced host-3 --from /root/host-1.tar
 }
 
-@test "a backup with a server that the inventory lacks is never started" {
-  stop_container host-1
-  set_state record/host-8 server
-  recover host-1 --yes "${fenced[@]}" --from /root/host-1.tar
-  assert_refuses 78 'host-8 is a server of this cluster'
-  assert_equal "$(get_state host/host-1/cp)" off
+@test "a backup with a server that the inventory lacks is refused until that server is fenced too" {
+  WORLD_INTACT=yes build_world "${three}"
+  add_member old 8
+  applied "${three}/before/snapshot-on-host-1.sh"
+  cp -- "$(here plan-recovery/snapshots)"/*.tar "${home}/host-1.tar"
+  lose_hosts host-2 host-3
+  replace_machine host-1
+  refused_with 78 'host-8 was a voting member' "${prepare}" "${fenced[@]}" --from /root/host-1.tar
+  allowed "${prepare}" "${fenced[@]}" --fenced host-8 --from /root/host-1.tar
 }
 
 @test "a survivor that has left its Swarm keeps its data, and takes the stack from the latest archive" {

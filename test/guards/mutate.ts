@@ -1,0 +1,83 @@
+// Mutation testing for the guards of the recovery scripts. See README.md.
+
+import { createHash } from 'node:crypto';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { program } from 'commander';
+import { createWorkspace, listGuards, runTests, type TestResult } from './workspace.ts';
+
+const recordFile = '.cache/guards/record.json';
+
+function readRecord(): readonly TestResult[] {
+  return existsSync(recordFile) ? JSON.parse(readFileSync(recordFile, 'utf8')) : [];
+}
+
+function print(line: string): void {
+  process.stdout.write(`${line}\n`);
+}
+
+/** The passing tests in which a guard stopped a script, fastest first. */
+function findTests(guard: string, record: readonly TestResult[]): readonly TestResult[] {
+  return record
+    .filter(({ passed, triggered }) => passed && triggered.includes(guard))
+    .sort((a, b) => a.milliseconds - b.milliseconds);
+}
+
+function recordTriggers(selection: readonly string[]): void {
+  const guards = listGuards();
+  createWorkspace();
+  const partial = selection.length > 0;
+  const results = runTests(partial ? selection : ['test/scripts', 'test/hazards']);
+  const all = [...(partial ? readRecord() : []), ...results];
+  const record = [...new Map(all.map((test) => [`${test.file} ${test.name}`, test])).values()];
+  writeFileSync(recordFile, JSON.stringify(record));
+  const failed = results.filter(({ passed }) => !passed);
+  const untested = guards.filter((guard) => findTests(guard, record).length === 0);
+  for (const { file, name } of failed) print(`failed    ${file}: ${name}`);
+  for (const guard of untested) print(`untested  ${guard}`);
+  print(`${guards.length - untested.length} of ${guards.length} guards are triggered by a test`);
+  if (failed.length + untested.length > 0) process.exitCode = 1;
+}
+
+function passes({ file, name }: TestResult, disabled?: string): boolean {
+  const filter = `^${name.replace(/[$()*+.?[\\^{|]/gu, '\\$&')}$`;
+  return runTests(['--jobs', '1', '--filter', filter, file], disabled).every((test) => test.passed);
+}
+
+function drawGuards(seed: string, count: number): readonly string[] {
+  const rank = (guard: string) => createHash('sha256').update(`${seed} ${guard}`).digest();
+  return [...listGuards()].sort((a, b) => rank(a).compare(rank(b))).slice(0, count);
+}
+
+function disableEach(guards: readonly string[]): void {
+  const record = readRecord();
+  if (record.length === 0) program.error('run "record" first');
+  createWorkspace();
+  // A failure counts only if the same test passes with every guard enabled.
+  const controls = new Map<TestResult, boolean>();
+  let caught = 0;
+  for (const guard of guards) {
+    const catcher = findTests(guard, record).find((test) => {
+      if (!controls.has(test)) controls.set(test, passes(test));
+      return controls.get(test) && !passes(test, guard);
+    });
+    if (catcher) caught += 1;
+    print(catcher ? `caught    ${guard} by "${catcher.name}"` : `SURVIVED  ${guard}`);
+  }
+  print(`${caught} of ${guards.length} disabled guards were caught`);
+  if (caught < guards.length) process.exitCode = 1;
+}
+
+program
+  .command('record [bats-arguments...]')
+  .description('run the script tests, and record which guards each of them triggers')
+  .allowUnknownOption()
+  .action(recordTriggers);
+program
+  .command('draw <seed> [count]')
+  .description('disable random guards, 30 by default, one at a time')
+  .action((seed: string, count = '30') => disableEach(drawGuards(seed, Number(count))));
+program
+  .command('disable <guard...>')
+  .description('disable the named guards, one at a time')
+  .action(disableEach);
+program.parse();

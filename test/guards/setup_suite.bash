@@ -1,0 +1,19 @@
+# shellcheck shell=bash
+# The usual suite, with a guard disabled. Worlds and bundles are kept between runs, because building them takes
+# longer than most tests.
+
+setup_suite() {
+  local cache="${PWD}/.cache"
+  # shellcheck source=test/scripts/setup_suite.bash
+  source test/scripts/setup_suite.bash
+  setup_suite
+  echo "${DISABLED_GUARD:-}" >"${WORLD_SUITE}/disabled-guard"
+  mkdir -p "${cache}/played"
+  rmdir "${WORLD_SUITE}/played"
+  ln -s "${cache}/played" "${WORLD_SUITE}/played"
+  if [[ -d "${cache}/ca" ]]; then cp -af "${cache}/ca" "${WORLD_SUITE}/"; fi
+}
+
+teardown_suite() {
+  cp -auf "${WORLD_SUITE}"/{ca,bundles} .cache/
+}
