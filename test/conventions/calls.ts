@@ -1,42 +1,33 @@
-// Bash text -> the commands of each of its functions, by the tree of unbash.
+// Lists the commands in each function of a bash script.
 
-import { type Command, forEachChild, parse, type SyntaxNode, type Word } from 'unbash';
+import { forEachChild, parse, type SyntaxNode, type Word } from 'unbash';
 
-/** A simple command, or a file that a redirection writes. Each word is as written, without outer quotes. */
-export interface Call {
-  readonly line: number;
-  readonly name: string;
-  readonly args: readonly string[];
-  readonly writes: readonly string[];
+/** A simple command, each word without its outer quotes. An output redirection is the command `> TARGET`. */
+interface Call {
+  readonly words: readonly string[];
 }
 
-/** The calls of each function; those outside of all functions have the name ''. */
-export function readCalls(text: string): ReadonlyMap<string, readonly Call[]> {
+/** The calls by function name. Those outside any function have the name ''. */
+export type Calls = ReadonlyMap<string, readonly Call[]>;
+
+export function readCalls(text: string): Calls {
   const calls = new Map<string, Call[]>([['', []]]);
-  const visit = (node: SyntaxNode, within: string) => {
-    let inside = within;
+  const visit = (node: SyntaxNode, caller: string) => {
     if (node.type === 'Function') {
-      inside = node.name.value;
-      calls.set(inside, []);
-    } else if (node.type === 'Command') {
-      const line = text.slice(0, node.pos).split('\n').length;
-      calls.get(within)?.push({ line, ...wordsIn(node) });
-    } else if (node.type === 'Redirect' && /^&?>/u.test(node.operator)) {
-      const target = node.target === undefined ? '' : bare(node.target);
-      const line = text.slice(0, node.pos).split('\n').length;
-      calls.get(within)?.push({ line, name: '', args: [], writes: [target] });
+      calls.set(node.name.value, []);
+    } else if (node.type === 'Command' && node.name) {
+      const args = node.args.filter((arg) => arg.type === 'Word');
+      calls.get(caller)?.push({ words: [node.name, ...args].map(unquote) });
+    } else if (node.type === 'Redirect' && /^&?>/u.test(node.operator) && node.target) {
+      calls.get(caller)?.push({ words: ['>', unquote(node.target)] });
     }
-    forEachChild(node, (child) => visit(child, inside));
+    const inner = node.type === 'Function' ? node.name.value : caller;
+    forEachChild(node, (child) => visit(child, inner));
   };
   visit(parse(text), '');
   return calls;
 }
 
-function wordsIn({ name, args }: Command): Pick<Call, 'name' | 'args' | 'writes'> {
-  const words = args.flatMap((each) => (each.type === 'Word' ? [bare(each)] : []));
-  return { name: name === undefined ? '' : bare(name), args: words, writes: [] };
-}
-
-function bare({ text }: Word): string {
+function unquote({ text }: Word): string {
   return text.replace(/^(['"])(.*)\1$/su, '$2');
 }

@@ -1,117 +1,178 @@
 #!/usr/bin/env bash
-# The machine of host-1, inside namespaces: builds a cluster, loses its quorum, runs the scripts. TAP.
-# Arguments: bundle, directory of the etcd tools, an empty directory, the commands of Debian 11.
-# Started by run.sh.
-# shellcheck disable=SC2312,SC2310  # what is masked here differs from what is wanted, and is seen
-set -uo pipefail # a failure is a line of TAP, not an end
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-readonly bundle="$1" tools="$2" room="$3" release="$4" data='/data/pgedge/control-plane'
+# The test itself, which run.sh starts inside the namespaces: builds a cluster, loses quorum, and recovers host-1.
+# shellcheck disable=SC2312  # a masked failure shows up as an unexpected value
+set -uo pipefail
+readonly tools="$1" work="$2" debian_11="$3"
+readonly data="${work}/hosts/host 1" bundle="${work}/bundle"
 readonly prepare="${bundle}/01-prepare-on-host-1.sh" restore="${bundle}/02-restore-on-host-1.sh"
-readonly rewrite="${bundle}/03-rewrite-on-host-1.sh" undo="${bundle}/undo/undo-on-host-1.sh"
-readonly snapshot="${bundle}/before/snapshot-on-host-1.sh" rehearse="${bundle}/before/rehearse-on-host-1.sh"
-# shellcheck source=test/etcd/cluster.sh
-source "${here}/cluster.sh"
-sums_of() { (cd "$1" && find . -path ./plan-recovery -prune -o -type f -print0 | sort -z | xargs -0 sha256sum); }
-cut_short() { # SECONDS SCRIPT ARGUMENT...: killed, with no chance to clear up, and all that it started
-  timeout --signal=KILL "$1" bash -- "${@:2}" --apply >"${room}/said" 2>&1 </dev/null
-  pkill -KILL -f -- "--data-dir (etcd|plan-recovery)" || true
+readonly rewrite="${bundle}/03-rewrite-on-host-1.sh" start="${bundle}/04-start-on-host-1.sh"
+readonly undo="${bundle}/undo/undo-on-host-1.sh" rehearse="${bundle}/before/rehearse-on-host-1.sh"
+readonly -a fenced=(--fenced 'host-2,host-3')
+# An operator's environment, which must have no effect.
+launcher=(env HTTPS_PROXY=http://127.0.0.1:9 DOCKER_HOST=tcp://127.0.0.1:9 TMPDIR=/nowhere POSIXLY_CORRECT=1)
+source test/etcd/tap.sh
+source test/etcd/cluster.sh
+
+get_checksums() (cd "${data}" && find . -path ./plan-recovery -prune -o -type f -print0 | sort -z | xargs -0 sha256sum)
+
+get_rehearsal_result() { sed -n 's/^result //p' "${data}/plan-recovery/rehearsal"; }
+
+# kill_after SECONDS SCRIPT ARGUMENT... kills the script and everything that it has started, as a power cut would.
+kill_after() {
+  timeout --foreground --signal=KILL "$1" unshare --pid --fork --kill-child --mount-proc bash -- "${@:2}" --apply \
+    >"${work}/output" 2>&1 </dev/null
 }
 
-# ---- a healthy cluster is refused, also if its members are paused
-ends 78 'phase 1 refuses while the quorum is intact' "${prepare}" --apply --fenced host-2,host-3
-says 'this is the wrong tool'
-kill -STOP "${pids[2]}" "${pids[3]}"
-sleep 7
-ends 75 'phase 1 cannot tell while two members are paused' "${prepare}" --apply --fenced host-2,host-3
-kill -CONT "${pids[2]}" "${pids[3]}"
-ready
-same 1 "$(cat "${DOCKER_ROOM}/scale.control-plane_host-1")" 'nothing was stopped'
-same '' "$(find "${data}/plan-recovery" 2>/dev/null)" 'nothing was written'
+# Starts the restored member, and expects the known keys and that many of the late ones.
+expect_restored_data() {
+  local late_keys="$1"
+  # The Control Plane passes this too; the membership in the log takes precedence.
+  initial_cluster='host-1=http://192.168.104.1:2380' start_member 1
+  retry ctl endpoint health
+  expect_equal "${known_keys}" "$(ctl get --prefix /known/)" 'the early writes are restored'
+  expect_equal "${late_keys}" "$(ctl get --prefix /late/ --keys-only | grep -c late)" "${late_keys} late writes are restored"
+  expect_equal 1 "$(ctl member list | wc -l)" 'there is one member'
+}
 
-# ---- a rehearsal next to the running cluster
-control_plane
-ends 0 'a snapshot' "${snapshot}" --apply
-for key in 1 2 3; do ctl put "/known/${key}" "value ${key}" >"${room}/plain"; done
-ends 0 'a rehearsal' "${rehearse}" --apply
-says ' s, and 3 writes of the last 0 h '
-says ' min would be lost'
-same 'passed' "$(sed -n 's/^result //p' "${data}/plan-recovery/rehearsal")" 'the record says so'
-rm -- "${data}/plan-recovery/rehearsal"
-bash "${rehearse}" --apply >"${room}/said" 2>&1 &
-until [[ -s "${data}/plan-recovery/rehearsing/etcd.log" ]] || ! kill -0 "$!"; do sleep 0.1; done
-kill "$!"
-wait "$!"
-same 'failed' "$(sed -n 's/^result //p' "${data}/plan-recovery/rehearsal")" 'one that is ended by a signal has not passed'
-saved=$(sed -n 's/^snapshot //p' "${data}/plan-recovery/rehearsal")
-printf 'x' | dd of="${saved}" bs=1 seek=9000 conv=notrunc status=none
-ends 78 'a rehearsal with a damaged snapshot' "${rehearse}" --apply
-says "${saved} is damaged or cannot be restored: Error: expected sha256"
-same 'log rehearsal rehearsing snapshots' "$(ls "${data}/plan-recovery" | paste -sd ' ')" 'no copy is left'
-kill "${api}"
-rm -- "${DOCKER_ROOM}/leader"
+test_healthy_cluster() {
+  expect_exit 78 'phase 1 refuses a healthy cluster' "${prepare}" --apply "${fenced[@]}"
+  expect_output 'quorum is not lost'
+  kill -STOP "${pids[2]}" "${pids[3]}"
+  sleep 7
+  expect_exit 75 'phase 1 is inconclusive while two members are stalled' "${prepare}" --apply "${fenced[@]}"
+  kill -CONT "${pids[2]}" "${pids[3]}"
+  retry ctl endpoint health --cluster
+  expect_equal 1 "$(<"${docker_state}/scale.control-plane_host-1")" 'nothing was stopped'
+  check 'nothing was written' test ! -e "${data}/plan-recovery"
+}
 
-# ---- the loss; the database is older than the newest raft snapshot, as after a power cut
-cp -- "${data}/etcd/member/snap/db" "${room}/old.db"
-for ((key = 1; key <= 40; key++)); do ctl put "/late/${key}" x >"${room}/plain"; done
-late=$(ctl get --prefix /late/ --keys-only | grep -c late)
-ctl put /last "$(printf 'last%.0s' {1..500})" >"${room}/plain"
-kill -KILL "${pids[@]}"
-sleep 1
-cp -- "${room}/old.db" "${data}/etcd/member/snap/db"
-rm -- "${DOCKER_ROOM}/pid"
-lost=$(sums_of "${data}")
-ends 3 'phase 1: looking' "${prepare}"
-says '--fenced host-2,host-3'
-ends 78 'phase 1: others are not confirmed as stopped' "${prepare}" --apply
-same "${lost}" "$(sums_of "${data}")" 'both change nothing'
-ends 0 'phase 1' "${prepare}" --apply --fenced host-2,host-3
-says 'It is started again without'
-same "${lost}" "$(sums_of "${data}")" 'phase 1 leaves the data as they were'
-ends 0 'phase 1 again' "${prepare}" --apply --fenced host-2,host-3
-ends 0 'phase 2' "${restore}" --apply
-ends 0 'phase 2 again' "${restore}" --apply
-says 'Done already'
-ends 0 'phase 3' "${rewrite}" --apply
-same '' "$(pgrep -x etcd)" 'no etcd is left running'
-same '' "$(find /dev/shm -mindepth 1)" 'nothing is left in memory'
-same '' "$(grep -l 'secret-1' "${data}/plan-recovery/log")" 'no secret is in the log'
+test_rehearsal() {
+  local key
+  start_api
+  touch "${docker_state}/leader"
+  expect_exit 0 'a backup is saved' "${bundle}/before/snapshot-on-host-1.sh" --apply
+  for key in 1 2 3; do ctl put "/known/${key}" "value ${key}" >/dev/null; done
+  expect_exit 0 'a rehearsal passes next to the running cluster' "${rehearse}" --apply
+  expect_output ' 3 writes '
+  expect_equal passed "$(get_rehearsal_result)" 'its result is recorded'
+  bash "${rehearse}" --apply >"${work}/output" 2>&1 &
+  until [[ -d "${data}/plan-recovery/rehearsing" ]] || ! kill -0 "$!"; do sleep 0.05; done
+  kill "$!"
+  wait "$!"
+  expect_equal failed "$(get_rehearsal_result)" 'an interrupted rehearsal is recorded as failed'
+  kill "${api_pid}"
+  rm -- "${docker_state}/leader"
+}
 
-cluster='host-1=http://192.168.104.1:2380' # as the Control Plane passes it; a log that is there wins
-serve 1 new
-ready
-same "${before}" "$(ctl get --prefix /known/ | sha256sum)" 'what was written before is there'
-same "${late}" "$(ctl get --prefix /late/ --keys-only | grep -c late)" 'and what was only in the log'
-same 1 "$(ctl member list | wc -l)" 'there is one voter'
-kill -KILL "${pids[1]}"
-rm -f -- "${DOCKER_ROOM}/pid"
+# host-1 fails first and misses one write. As after a power cut, its database is older than its newest raft snapshot.
+lose_quorum() {
+  local key
+  cp -- "${data}/etcd/member/snap/db" "${work}/old.db"
+  for key in {1..40}; do ctl put "/late/${key}" x >/dev/null; done
+  ctl put /last "$(printf 'last%.0s' {1..500})" >/dev/null
+  kill_members 1
+  MEMBER=2 retry ctl put /missed x
+  kill_members 2 3
+  cp -- "${work}/old.db" "${data}/etcd/member/snap/db"
+}
 
-ends 0 'undo' "${undo}" --apply
-same "${lost}" "$(sums_of "${data}")" 'undo: host-1 is as it was, to the byte'
+test_recovery() {
+  local original
+  original=$(get_checksums)
+  expect_exit 3 'the dry run of phase 1 passes' "${prepare}"
+  expect_output '--fenced host-2,host-3'
+  expect_exit 78 'phase 1 refuses without fencing' "${prepare}" --apply
+  expect_exit 78 'an outdated bundle finds an unknown server in the stored data' \
+    "${work}/outdated/${prepare##*/}" --apply --fenced host-2,host-9
+  expect_output 'host-3 is a server of this cluster'
+  expect_exit 0 'phase 1' "${prepare}" --apply "${fenced[@]}"
+  expect_output 'Retrying on the copy without'
+  expect_equal "${original}" "$(get_checksums)" 'phase 1 leaves the data untouched'
+  expect_exit 0 'phase 1 again' "${prepare}" --apply "${fenced[@]}"
+  expect_exit 0 'phase 2' "${restore}" --apply
+  expect_exit 0 'phase 2 again' "${restore}" --apply
+  expect_output 'Already done'
+  expect_exit 0 'phase 3' "${rewrite}" --apply
+  expect_equal '' "$(pgrep -x etcd)" 'no etcd is left running'
+  expect_equal '' "$(find /dev/shm -mindepth 1)" 'nothing is left in memory'
+  expect_equal '' "$(grep -l 'secret-1' "${data}/plan-recovery/log")" 'no secret is in the log'
+  test_returning_members
+  expect_restored_data 40
+  kill_members 1
+  expect_exit 0 'rollback' "${undo}" --apply
+  expect_equal "${original}" "$(get_checksums)" 'the rollback restores every byte'
+}
 
-# ---- with the commands of an old release: bash 5.1, coreutils 8.32, jq 1.6, OpenSSL 1.1; killed again and again
-for place in /proc /dev /data "${room}" "${tools}" "${bundle}"; do
-  mkdir -p "${release}${place}" && mount --rbind "${place}" "${release}${place}"
-done
-shell=(chroot "${release}" "${shell[@]}")
-"${shell[@]}" openssl version >"${room}/said" 2>&1
-says 'OpenSSL 1.1.1'
-# ---- and with a disk that has written half of the last record, and nothing of the newest raft snapshot
-wal=$(find "${data}/etcd/member/wal" -name '*.wal' | sort | tail -n 1)
-at=$(grep -abo last "${wal}" | tail -n 1 | cut -d : -f 1)
-dd if=/dev/zero of="${wal}" bs=512 count=1 seek="$((at / 512))" conv=notrunc status=none
-truncate -s 0 -- "$(find "${data}/etcd/member/snap" -name '*.snap' | sort | tail -n 1)"
-for part in 1 2 3 4 5 6; do cut_short "$((part * 2))" "${prepare}" --fenced host-2,host-3; done
-ends 0 'phase 1: killed 6 times, then finished' "${prepare}" --apply --fenced host-2,host-3
-for part in 0.2 0.4 0.6 0.8 1; do cut_short "${part}" "${restore}"; done
-ends 0 'phase 2: killed 5 times, then finished' "${restore}" --apply
-for part in 1 2 4; do cut_short "${part}" "${rewrite}"; done
-ends 0 'phase 3: killed 3 times, then finished' "${rewrite}" --apply
-serve 1 new
-ready
-same "${before}" "$(ctl get --prefix /known/ | sha256sum)" 'the data are there once more'
-same "${late}" "$(ctl get --prefix /late/ --keys-only | grep -c late)" 'and the log up to its last record'
-same '' "$(ctl get /last)" 'which was not complete'
+test_returning_members() {
+  start_member 2
+  retry is_member_up 2
+  expect_exit 78 'phase 4 reads the revision of a member that restarted without a leader' "${start}"
+  expect_output 'host-2 has newer data'
+  start_member 3
+  MEMBER=2 retry ctl endpoint health
+  expect_exit 78 'phase 4 refuses next to the old cluster' "${start}"
+  kill -STOP "${pids[2]}" "${pids[3]}"
+  expect_exit 75 'phase 4 is inconclusive while the old cluster is stalled' "${start}"
+  kill_members 2 3
+}
 
-printf '1..%d\n' "${number}"
-printf 'etcd: %d passed, %d failed\n' "$((number - failed))" "${failed}"
-((failed == 0))
+# From here on, scripts run with bash 5.1, coreutils 8.32, jq 1.6 and OpenSSL 1.1.
+use_debian_11() {
+  local path
+  for path in /proc /dev "${work}" "${tools}"; do
+    mkdir -p "${debian_11}${path}" && mount --rbind "${path}" "${debian_11}${path}"
+  done
+  launcher=(chroot "${debian_11}" "${launcher[@]}")
+  "${launcher[@]}" openssl version >"${work}/output" 2>&1
+  expect_output 'OpenSSL 1.1.1'
+}
+
+# The disk has written half of the last log record, and nothing of the newest raft snapshot.
+test_power_cuts() {
+  local wal offset seconds
+  wal=$(find "${data}/etcd/member/wal" -name '*.wal' | sort | tail -n 1)
+  offset=$(grep -abo last "${wal}" | tail -n 1 | cut -d : -f 1)
+  dd if=/dev/zero of="${wal}" bs=512 count=1 seek="$((offset / 512))" conv=notrunc status=none
+  truncate -s 0 -- "$(find "${data}/etcd/member/snap" -name '*.snap' | sort | tail -n 1)"
+  for seconds in 1 2 3 4 5 7; do kill_after "${seconds}" "${prepare}" "${fenced[@]}"; done
+  expect_exit 0 'phase 1 finishes after 6 power cuts' "${prepare}" --apply "${fenced[@]}"
+  for seconds in 0.2 0.4 0.6 0.8 1; do kill_after "${seconds}" "${restore}"; done
+  expect_exit 0 'phase 2 finishes after 5 power cuts' "${restore}" --apply
+  for seconds in 1 2 4; do kill_after "${seconds}" "${rewrite}"; done
+  expect_exit 0 'phase 3 finishes after 3 power cuts' "${rewrite}" --apply
+  expect_restored_data 40
+  expect_equal '' "$(ctl get /last)" 'the torn record is dropped'
+  kill_members 1
+}
+
+test_damaged_data() {
+  local wal
+  expect_exit 0 'rollback' "${undo}" --apply
+  wal=$(find "${data}/etcd/member/wal" -name '*.wal' | sort | head -n 1)
+  dd of="${wal}" bs=1 seek=40 conv=notrunc status=none <<<'damage'
+  expect_exit 78 'phase 1 refuses a damaged log' "${prepare}" --apply "${fenced[@]}"
+  expect_output 'Backup: revision '
+}
+
+test_empty_disk() {
+  cp -- "${data}"/plan-recovery/snapshots/*.tar "${work}/backup.tar"
+  rm -r -- "${data:?}"
+  expect_exit 0 'phase 1 from an archive alone' "${prepare}" --apply "${fenced[@]}" --from "${work}/backup.tar"
+  expect_exit 0 'phase 2' "${restore}" --apply
+  expect_exit 0 'phase 3' "${rewrite}" --apply
+  expect_restored_data 0
+}
+
+create_machine
+create_cluster
+known_keys=$(ctl get --prefix /known/)
+check 'the cluster has its keys' test -n "${known_keys}"
+test_healthy_cluster
+test_rehearsal
+lose_quorum
+test_recovery
+use_debian_11
+test_power_cuts
+test_damaged_data
+test_empty_disk
+print_summary

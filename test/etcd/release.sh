@@ -1,14 +1,13 @@
 #!/usr/bin/env bash
-# Unpacks the commands of Debian 11 that scripts use into a directory. It gets no new versions, so these are
-# pinned.
+# Unpacks the Debian 11 versions of the commands that the scripts use. That release is frozen, so they are pinned.
 # Usage: test/etcd/release.sh DIRECTORY
 set -euo pipefail
 
 packages=(
   bash=5.1-2+deb11u1 coreutils=8.32-4+b1 curl=7.74.0-1.3+deb11u13 diffutils=1:3.7-5 findutils=4.8.0-1
   grep=3.6-1+deb11u1 gzip=1.10-4+deb11u1 iproute2=5.10.0-4 jq=1.6-2.1 mawk=1.3.4.20200120-2
-  openssl=1.1.1w-0+deb11u1 sed=4.7-1 util-linux=2.36.1-8+deb11u2
-  # the libraries of these
+  openssl=1.1.1w-0+deb11u1 sed=4.7-1 tar=1.34+dfsg-1+deb11u1 util-linux=2.36.1-8+deb11u2
+  # their libraries
   libbpf0=1:0.3-2 libbsd0=0.11.3-1+deb11u1 libcap2=1:2.44-1 libdb5.3=5.3.28+dfsg1-0.8 libelf1=0.183-1
   libmd0=1.0.3-3 libmnl0=1.0.4-3 libxtables12=1.8.7-1
   libacl1=2.2.53-10 libattr1=1:2.4.48-6 libbrotli1=1.0.9-2+b2 libc-bin=2.31-13+deb11u11

@@ -5,7 +5,7 @@
 setup_suite() {
   local cache="${PWD}/.cache"
   # shellcheck source=test/scripts/setup_suite.bash
-  source test/scripts/setup_suite.bash
+  source "${PWD}/test/scripts/setup_suite.bash"
   setup_suite
   echo "${DISABLED_GUARD:-}" >"${WORLD_SUITE}/disabled-guard"
   mkdir -p "${cache}/played"
@@ -15,5 +15,7 @@ setup_suite() {
 }
 
 teardown_suite() {
-  cp -auf "${WORLD_SUITE}"/{ca,bundles} .cache/
+  local cache="${PWD}/.cache"
+  cp -auf "${WORLD_SUITE}"/{ca,bundles} "${cache}/"
+  (cd "${BATS_RUN_TMPDIR:?}" && cp --parents test/*/world.guards "${cache}/")
 }

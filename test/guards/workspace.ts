@@ -2,7 +2,6 @@
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { findGuards, instrumentGuards } from './instrument.ts';
 
@@ -55,19 +54,18 @@ export function createWorkspace(): void {
     join(workspace, 'test/scripts/world.bash'),
     'if [[ -v BATS_TEST_TMPDIR ]]; then (umask 0; echo "$BATS_TEST_FILENAME" >"$WORLD.guards"); fi\n',
   );
-  execFileSync('npx', ['tsx', 'test/goldens.ts', '--bundles', '.cache/bundles'], {
+  execFileSync('node', ['--import', 'tsx', 'test/goldens.ts', '--bundles', '.cache/bundles'], {
     cwd: workspace,
   });
 }
 
 /** Runs bats with these arguments. Its output goes to .cache/guards/last.tap. */
 export function runTests(batsArguments: readonly string[], disabled = ''): readonly TestResult[] {
-  const directory = join(tmpdir(), `guards-${process.pid}`);
+  const directory = join(workspace, '.cache/test');
   const tapFile = join(workspace, '../last.tap');
   const tap = fs.openSync(tapFile, 'w');
   const suite = ['--setup-suite-file', join(workspace, 'test/guards/setup_suite.bash')];
-  const keep = ['--tempdir', directory, '--no-tempdir-cleanup'];
-  spawnSync('bash', ['test/scripts/run.sh', ...suite, ...keep, ...batsArguments], {
+  spawnSync('bash', ['test/scripts/run.sh', ...suite, ...batsArguments], {
     cwd: workspace,
     env: { ...process.env, BUNDLES_ARE_THERE: 'yes', DISABLED_GUARD: disabled },
     stdio: ['ignore', tap, tap],
@@ -75,7 +73,7 @@ export function runTests(batsArguments: readonly string[], disabled = ''): reado
   fs.closeSync(tap);
   const lines = fs.readFileSync(tapFile, 'utf8').matchAll(/^(ok|not ok) (\d+) (.*) in (\d+)ms$/gmu);
   const results = [...lines].flatMap(([, verdict, number = '', name = '', time]) => {
-    const record = join(directory, 'test', number, 'world.guards');
+    const record = join(directory, number, 'world.guards');
     if (!fs.existsSync(record)) return [];
     const [path = '', ...stacks] = fs.readFileSync(record, 'utf8').split('\n');
     const triggered = [...new Set(stacks.join(' ').match(/\S+/gu))];

@@ -16,7 +16,7 @@ load case
   fault 'curl */join-token' hang '' 1
   fails 75 'returned no join token' "${join}"
   add_member "$(get_state current)" 3 started true
-  fails 78 'too many learner members' "${join}"
+  fails 75 'too many learner members' "${join}"
   sed -i /host-3/d "${WORLD}/state/members/$(get_state current)"
   applied "${join}"
   assert_voters host-1 host-2

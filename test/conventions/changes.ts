@@ -1,0 +1,78 @@
+// Finds the commands in a script that may change a host. Whatever is not known to be read-only counts as a change.
+
+import type { Calls } from './calls.ts';
+
+/** Builtins and programs that change nothing. */
+const readOnlyCommands = new Set(
+  `[ : break cd compgen continue declare echo exec exit export false kill local mapfile printf read readonly return set
+  shift shopt trap true type umask unset wait
+  awk base64 cat cmp comm cut date df diff dpkg-query du flock getent grep gzip head jq od openssl paste realpath
+  sha256sum sleep sort stat tail tr uname wc`.split(/\s+/u),
+);
+
+/** The read-only uses of other commands. */
+const readOnlyUses = [
+  /^docker(_once)? (info|ps|inspect|(node|service|network|volume) (ls|inspect|ps))\b/u,
+  /^etcdctl(_within \S+)? (get|member list|alarm list|endpoint)\b/u,
+  /^etcdutl snapshot status\b/u,
+  /^systemctl (show|cat|is-\w+)\b/u,
+  /^ip -o (route get|address$)/u,
+  /^(curl|(api|http|etcd_http)_request) ((?!.* (-X|--request|--data\S*|-d|-T) )|.* -X GET )/u,
+  /^(sed|find)(?!.* (-i|-delete|-exec)\b)/u,
+  /^bash -c <\/dev\/tcp\//u,
+  /^tar -xO/u,
+  /^age --decrypt --identity \S+$/u,
+  /^rpm -q/u,
+  /^> (\/dev\/null|\d+|-)$/u,
+  /^(>|mkdir( -p)? --|rm -r?f --) \$\{SCRATCH\b\S*$/u, // in memory
+];
+
+/** Functions that pass their arguments on to a program. They are judged where they are called. */
+const wrappers = /^(docker(_once)?|etcdctl(_within)?|systemctl|(api|http|etcd_http)_request)$/u;
+
+/** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
+const harmless = [
+  /^(step|poll_until|clean_up): \$/u, // the function is judged where it is named
+  /^log: > \$\{LOG_FILE/u,
+  /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
+  /^main: mktemp -d \/dev\/shm\//u,
+];
+
+/** Changes that cannot go through `run`. */
+const unlogged = [
+  /^start_log: /u,
+  /^start_temporary_etcd: (etcd |> \S+etcd\.log$)/u, // runs in the background, and logs its own command
+];
+
+/** Strips `run`, `command` and time limits from a command. */
+export function unwrap(words: readonly string[]): readonly string[] {
+  const [name, first] = words;
+  if (name === 'run' || name === 'command') return unwrap(words.slice(1));
+  if (name === 'timeout' || name === 'with_timeout') return unwrap(words.slice(first === '-k' ? 4 : 2));
+  return words;
+}
+
+/** For a dry run, lists every change that it can reach. For --apply, lists those that bypass `run`. */
+export function findChanges(functions: Calls, mode: 'dry run' | 'apply'): readonly string[] {
+  const skipped = mode === 'dry run' ? 'step' : 'run';
+  const excused = mode === 'dry run' ? harmless : [...harmless, ...unlogged];
+  const reached = new Set(['preflight', 'apply', mode === 'apply' ? 'main' : 'use_bundled_tools']);
+  const isOwnFunction = (word: string) => functions.has(word) && !wrappers.test(word) && word !== 'run' && word !== '';
+  const changes: string[] = [];
+  for (const caller of reached) {
+    for (const call of functions.get(caller) ?? []) {
+      if (call.words[0] === skipped) continue;
+      const words = unwrap(call.words);
+      const [name = ''] = words;
+      // Probes and steps are passed by name.
+      if (isOwnFunction(name)) for (const word of words.filter(isOwnFunction)) reached.add(word);
+      else if (!isReadOnly(words)) changes.push(`${caller}: ${words.join(' ')}`);
+    }
+  }
+  return changes.filter((change) => !excused.some((pattern) => pattern.test(change)));
+}
+
+function isReadOnly(words: readonly string[]): boolean {
+  const command = words.join(' ');
+  return readOnlyCommands.has(words[0] ?? '') || readOnlyUses.some((use) => use.test(command));
+}
