@@ -6,7 +6,7 @@ import type { Calls } from './calls.ts';
 const readOnlyCommands = new Set(
   `[ : break cd compgen continue declare echo exec exit export false kill local mapfile printf read readonly return set
   shift shopt trap true type umask unset wait
-  awk base64 cat cmp comm cut date df diff dpkg-query du flock getent grep gzip head jq od openssl paste realpath
+  awk base64 cat cmp comm cut date df diff dpkg-query du flock getent grep gzip head jq mountpoint od openssl paste realpath
   sha256sum sleep sort stat tail tr uname wc`.split(/\s+/u),
 );
 
@@ -18,11 +18,12 @@ const readOnlyUses = [
   /^systemctl (show|cat|is-\w+)\b/u,
   /^ip -o (route get|address$)/u,
   /^(curl|(api|http|etcd_http)_request) ((?!.* (-X|--request|--data\S*|-d|-T) )|.* -X GET )/u,
-  /^(sed|find)(?!.* (-i|-delete|-exec)\b)/u,
+  /^(sed|find)(?!.* (-i|-delete|-exec (?!sha256sum))\b)/u,
   /^bash -c <\/dev\/tcp\//u,
   /^tar -xO/u,
   /^age --decrypt --identity \S+$/u,
-  /^rpm -q/u,
+  /^rpm --query /u,
+  /^xargs -\w (sha256sum|printf) /u,
   /^> (\/dev\/null|\d+|-)$/u,
   /^(>|mkdir( -p)? --|rm -r?f --) \$\{SCRATCH\b\S*$/u, // in memory
 ];
@@ -35,20 +36,35 @@ const harmless = [
   /^(step|poll_until|clean_up): \$/u, // the function is judged where it is named
   /^log: > \$\{LOG_FILE/u,
   /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
+  /^stream_snapshot: \$\{extract/u, // tar, to standard output
+  /^query_instance: (psql|docker_once exec) /u, // a SELECT
+  // These write below SCRATCH, which is in memory.
   /^main: mktemp -d \/dev\/shm\//u,
+  /^(enter_data_dir|load_backup|open_backup|load_databases): mkdir (-p )?-- \$\{directory\}$/u,
+  /^(open_archive|unpack_manifest): (tar -xf \S+ -C \$\{directory\} |rm -- \$\{archive_head\}$)/u,
+  /^(open_snapshot|write_manifest|load_databases|plan_\w+|compare_survivors): > (\$\{directory\}\/|manifest)/u,
+  /^(read_archive_head|collect_stack_file): > \$\{target\}$/u,
+  /: > \$\{(samples|response|task)_file\}$/u,
+  // The one real exception: a temporary Swarm service is the only way to query a database on another host.
+  /^run_beside_instance: docker(_once)? service (create|logs|rm) /u,
 ];
 
 /** Changes that cannot go through `run`. */
 const unlogged = [
   /^start_log: /u,
   /^start_temporary_etcd: (etcd |> \S+etcd\.log$)/u, // runs in the background, and logs its own command
+  /^(run_api_task|create_swarm_object): \w+_request /u, // they log their requests, and need the response
+  /^take_first_backup: bash /u, // that script logs for itself
+  /^record_database_state: > \S+\.new$/u, // a draft, which `run` renames
+  /^write_archive: sync /u,
 ];
 
 /** Strips `run`, `command` and time limits from a command. */
 export function unwrap(words: readonly string[]): readonly string[] {
-  const [name, first] = words;
+  const [name] = words;
+  const isLimit = (word: string, index: number) => index > 0 && !word.startsWith('-') && words[index - 1] !== '-k';
   if (name === 'run' || name === 'command') return unwrap(words.slice(1));
-  if (name === 'timeout' || name === 'with_timeout') return unwrap(words.slice(first === '-k' ? 4 : 2));
+  if (name === 'timeout' || name === 'with_timeout') return unwrap(words.slice(words.findIndex(isLimit) + 1));
   return words;
 }
 
