@@ -90,6 +90,15 @@ export function declareConstants(constants: Constants, used: ReadonlySet<string>
 
 function declareConstant(name: string, value: Value): string {
   if (typeof value === 'string') return `readonly ${name}=${sh(value)}`;
+  const declaration = arrayDeclarations.get(value)?.[name] ?? declareArray(name, value);
+  arrayDeclarations.set(value, { [name]: declaration });
+  return declaration;
+}
+
+/** The host tables are shared by every script of a plan, and grow with the cluster. */
+const arrayDeclarations = new WeakMap<object, Readonly<Record<string, string>>>();
+
+function declareArray(name: string, value: Exclude<Value, string>): string {
   const [flag, items] =
     'size' in value
       ? ['-A', [...value].map(([key, item]) => `[${sh(key)}]=${sh(item)}`)]

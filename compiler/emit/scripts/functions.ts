@@ -19,6 +19,7 @@ export interface BashFunction extends References {
 /** The top-level functions of a bash file, in order. */
 export function parseFunctions(source: string): readonly BashFunction[] {
   const functions: BashFunction[] = [];
+  const terminated = `${source}\n`;
   let previousEnd = 0;
   const visit = (node: SyntaxNode) => {
     if (node.type !== 'Function') {
@@ -26,7 +27,7 @@ export function parseFunctions(source: string): readonly BashFunction[] {
       return;
     }
     const [comment = ''] = /(?<=^|\n)(?:#.*\n)*$/u.exec(source.slice(previousEnd, node.pos)) ?? [];
-    previousEnd = `${source}\n`.indexOf('\n', node.end);
+    previousEnd = terminated.indexOf('\n', node.end);
     const code = source.slice(node.pos, previousEnd);
     functions.push({
       name: node.name.value,

@@ -15,9 +15,14 @@ interface Dependencies {
   readonly variables: ReadonlySet<string>;
 }
 
+const parseLibrary = memoize(parseFunctions);
+
+/** Joins libraries into one cache key, while each is still parsed only once. Bash cannot contain it. */
+const librarySeparator = '\0';
+
 /** By library and source. The thousands of scripts in a large bundle have only a few shapes. */
 const resolverFor = memoize((librarySource) => {
-  const library = parseFunctions(librarySource);
+  const library = librarySource.split(librarySeparator).flatMap(parseLibrary);
   return memoize((source): Dependencies => {
     const own = new Set(parseFunctions(source).map(({ name }) => name));
     const references = findReferences(source);
@@ -59,7 +64,7 @@ export function renderStandalone(
   const { planView } = createViewBuilder(plan);
   const start = render(templates.start, planView).trimEnd();
   const view = { ...planView, ...extra.view, start, constants: '', functions: '' };
-  const library = `${extra.library ?? ''}\n${templates.library[plan.cluster.orchestrator]}`;
+  const library = `${extra.library ?? ''}${librarySeparator}${templates.library[plan.cluster.orchestrator]}`;
   const { functions, variables } = resolveDependencies(library, template, view);
   const constants = {
     ...getPlanConstants(plan),
