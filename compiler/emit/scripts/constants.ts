@@ -43,6 +43,7 @@ export function getPlanConstants(plan: Plan): Constants {
     HOSTS: hosts.map(({ id }) => id),
     SERVERS: servers.map(({ id }) => id),
     CLIENTS: hosts.filter(({ mode }) => mode === 'client').map(({ id }) => id),
+    SERVER_ADDRESSES: servers.map(({ addresses }) => addresses[0]),
     ADDRESSES_OF: mapHosts(hosts, ({ addresses }) => addresses.join(' ')),
     API_URL_OF: mapHosts(hosts, (host) => apiUrl(api, host)),
     CLIENT_URL_OF: mapHosts(servers, clientUrl),

@@ -105,13 +105,13 @@ revive_swarm() {
 }
 
 # Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
-# address from which it reaches another host.
+# address from which it reaches a server.
 get_advertise_address() {
-  local host ip_address
-  for host in "${HOST}" "${HOSTS[@]}"; do
-    for ip_address in $(get_ip_addresses "${ADDRESSES_OF["${host}"]%% *}" || true); do
+  local address ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    for ip_address in $(get_ip_addresses "${address}" || true); do
       if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
-      if [[ "${host}" == "${HOST}" ]]; then
+      if [[ "${address}" == "${ADDRESS}" ]]; then
         echo "${ip_address}"
       else
         ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
