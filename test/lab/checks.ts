@@ -47,10 +47,10 @@ export type Expectation = {
   readonly databasesChanged?: boolean;
 };
 
-/** A proof that held, in words. Failures are thrown all together. */
+/** Describes a check that passed. */
 export type Proof = string;
 
-/** Runs every proof; throws one error that lists all that failed. */
+/** Runs every check; throws one error that lists all that failed. */
 export async function verifyRecovered(
   operator: Operator,
   baseline: Baseline,
@@ -83,7 +83,7 @@ export async function verifyRecovered(
     if (expected.replaced?.includes(host.id) !== true) {
       await check(`files of ${host.id}`, () => verifyKept(host, files.get(host.id) ?? []));
     }
-    await check(`no secret in files of ours on ${host.id}`, () =>
+    await check(`no secret in recovery files on ${host.id}`, () =>
       verifyNoSecretsInFiles(host, baseline),
     );
   }
@@ -179,7 +179,7 @@ async function verifyServices(
     const [is, should] = [JSON.stringify(withoutOurs(after, host)), JSON.stringify(wanted)];
     if (is !== should) throw new Error(`${host.service} is ${is}, was ${should}`);
     if (Object.keys(withoutOurs(after, host).labels).some((label) => label.startsWith('plan.'))) {
-      throw new Error(`${host.service} still carries a label of ours`);
+      throw new Error(`${host.service} still carries a recovery label`);
     }
     if (after.constraints.length !== 1) {
       throw new Error(`${host.service} is bound to ${after.constraints.join(' and ')}`);
@@ -237,7 +237,7 @@ async function verifyKept(host: Host, before: readonly FileMark[]): Promise<stri
       !(sha256 !== null && contents.has(sha256)),
   );
   if (gone.length > 0) throw new Error(`gone: ${gone.map((file) => file.path).join(', ')}`);
-  return `${before.length} of before exist, ${now.length} now`;
+  return `${before.length} kept, ${now.length} now`;
 }
 
 /** Folders and files of a recovery that hold the product's own secrets, or an etcd database. */
@@ -312,7 +312,7 @@ export async function verifySecondRuns(operator: Operator): Promise<Proof> {
   operator.runs.splice(0, operator.runs.length, ...firstRuns);
   if (before !== after) again.push(`members changed: ${after}`);
   if (again.length > 0) throw new Error(`second run:\n${again.join('\n')}`);
-  return `second run of ${paths.length} scripts: done already, nothing changed`;
+  return `second run of ${paths.length} scripts: already done, nothing changed`;
 }
 
 /** No secret in any program's arguments, nor in what the scripts said. */

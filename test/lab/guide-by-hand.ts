@@ -29,7 +29,7 @@ export type ByHand = {
   readonly repairs: readonly string[];
 };
 
-/** What a person edits into the shell of each machine before its blocks. */
+/** What an operator edits into the shell of each machine before its blocks. */
 async function settings(recovery: Host, host: Host, lost: Host | null): Promise<string> {
   const values = {
     PGEDGE_DATA_DIR: host.dataDirectory,

@@ -13,7 +13,7 @@ type Values = Record<string, unknown>;
  * Compiles what `plan init` learns from the API and the stack file, after the owner has answered its
  * questions, and throws if a file of the bundle differs. The inventory itself and its sum do.
  *
- * @returns the proof in words.
+ * @returns a description of the result.
  */
 export async function verifyInit(
   cluster: Cluster,

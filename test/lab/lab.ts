@@ -12,7 +12,7 @@ import { createNetwork } from './machines.ts';
 import { measure } from './measure.ts';
 import { transcripts } from './operator.ts';
 import { meetRequirements } from './requirements.ts';
-import { type Computer, compareStock, type Residue, takeStock } from './residue.ts';
+import { type Computer, findLeaks, listResources, type Residue } from './residue.ts';
 import { scenarios } from './scenarios/all.ts';
 import type { Scenario, Stage } from './stage.ts';
 import { cleanUp, clearLane, labDirectory, openState, type State, sweep } from './state.ts';
@@ -154,7 +154,7 @@ async function runLab(
   keep: boolean,
 ): Promise<number> {
   const equipment = await openLab(engineName);
-  const before = await takeStock(labDirectory);
+  const before = await listResources(labDirectory);
   const planes = new Map<string, ControlPlane>();
   for (const { generation } of list) {
     if (!planes.has(generation)) planes.set(generation, await controlPlane(generation));
@@ -195,7 +195,7 @@ async function runLab(
 /** The kernel needs a moment to forget the dead; what is still there after 10 s was left behind. */
 async function settledResidue(before: Computer): Promise<Residue> {
   for (let tries = 0; ; tries += 1) {
-    const residue = compareStock(before, await takeStock(labDirectory), open);
+    const residue = findLeaks(before, await listResources(labDirectory), open);
     if (residue.ours.length === 0 || tries === 20) return residue;
     await new Promise((resolve) => setTimeout(resolve, 500));
   }
@@ -213,7 +213,7 @@ async function runScenario(
   const note = (text: string): void => {
     console.log(`${scenario.name.padEnd(7)} ${since().toFixed(1).padStart(6)} s  ${text}`);
   };
-  const against = `${plane.name} ${plane.generation}, docker ${engine.name}`;
+  const against = `${plane.name} (API ${plane.generation}), docker ${engine.name}`;
   note(`== ${scenario.title}; against ${against}`);
   try {
     const network = await createNetwork(state, tools, engine, keep);

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# First process of a lab machine: turns fresh namespaces and a folder (its disk) into a computer
-# whose root file system is that disk, waits for its network card, then runs dockerd and reaps.
+# The first process of a lab machine. It makes a directory its root file system, waits for its
+# network interface, then runs dockerd and reaps orphans.
 # Killing this process is pulling the plug.
 #
 # usage: machine-init.sh DISK NAME CIDR[,CIDR] TOOLS CGROUP GATEWAY|none ENGINE|debian \
@@ -15,7 +15,7 @@ shift 7
 main() {
   hostname "${NAME}"
   enter_disk "${DISK}/root"
-  configure_card
+  configure_network
   rm -f /run/docker.pid
   if [[ "${ENGINE}" != debian ]]; then
     # containerd finds runc by PATH too.
@@ -56,8 +56,8 @@ enter_disk() {
   umount --lazy /.outer
 }
 
-# The card is plugged in from outside once this process exists.
-configure_card() {
+# The interface is added from outside once this process exists.
+configure_network() {
   local address
   ip link set lo up
   until [[ -e /sys/class/net/eth0 ]]; do

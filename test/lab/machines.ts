@@ -11,7 +11,7 @@ import { $ } from 'zx';
 import type { Engine } from './engine/build.ts';
 import { forgetNamespaces, recordProcess, type State, saveState, startOf } from './state.ts';
 
-/** The wire between the machines: a bridge in a network namespace that no real card is part of. */
+/** The network between the machines: a bridge in a network namespace that no real card is part of. */
 export type Network = {
   readonly state: State;
   /** The process that holds the bridge's namespace open. */
@@ -84,7 +84,7 @@ const sharedSettings = [
   'ssl',
 ] as const;
 
-/** Starts the wire. Its address `.254` is the operator's workstation, see {@link outside}. */
+/** Starts the network. Its address `.254` is the operator's workstation, see {@link outside}. */
 export async function createNetwork(
   state: State,
   tools: string,
@@ -250,7 +250,7 @@ export async function powerCut(machine: Machine): Promise<void> {
   machine.power.pid = null;
   noteMachine(machine, null);
   await forgetNamespaces(machine.network.state, own);
-  // The port is a leftover of the wire; deleting it also frees the dead machine's addresses.
+  // The port is a leftover of the network; deleting it also frees the dead machine's addresses.
   await outside(machine.network, ['ip', 'link', 'delete', portOf(machine)]);
 }
 
@@ -282,7 +282,7 @@ export function run(
   return must(attempt(machine, argv, options), `${machine.name}: ${argv.join(' ')}`);
 }
 
-/** Runs a command at the operator's workstation: on the wire, but on none of the machines. */
+/** Runs a command at the operator's workstation: on the network, but on none of the machines. */
 export function outside(
   network: Network,
   argv: readonly string[],

@@ -36,7 +36,7 @@ export async function measure(
   for (let round = 1; round <= rounds; round += 1) {
     const script = await byScript(await stageOf(`script ${round}`));
     scripts.push(script);
-    counts = `${script.logIns} log-ins, ${script.scriptRuns} script runs, 0 edited values`;
+    counts = `${script.logIns} logins, ${script.scriptRuns} script runs, 0 edited values`;
     await clear();
     const hand = await byHand(await stageOf(`hand ${round}`));
     hands.push({ seconds: hand.seconds, api: hand.secondsToApi });

@@ -58,7 +58,7 @@ export type ScriptRun = {
   readonly seconds: number;
 };
 
-/** The person of the runbook: holds the bundle, remembers where they are logged in. */
+/** The operator: holds the bundle, remembers where they are logged in. */
 export type Operator = {
   /** The scenario's name, for transcripts. */
   readonly label: string;
@@ -71,7 +71,7 @@ export type Operator = {
   readonly runs: ScriptRun[];
   /** Every command typed, including dry runs, refusals and reruns. */
   readonly history: ScriptRun[];
-  /** Log-ins so far: a log-in is a change of machine. */
+  /** Logins so far: a login is a change of machine. */
   readonly visits: string[];
 };
 
@@ -145,7 +145,7 @@ async function readBundle(directory: string): Promise<Bundle> {
   return { directory, scripts: plan.scripts };
 }
 
-/** A person who has carried the bundle to every machine that is there. */
+/** An operator who has carried the bundle to every machine that is there. */
 export async function sendOperator(
   cluster: Cluster,
   bundle: Bundle,
@@ -156,7 +156,7 @@ export async function sendOperator(
   return newOperator(cluster, bundle, label, carried);
 }
 
-/** A person whose bundle is at that place on every machine. */
+/** An operator whose bundle is at that place on every machine. */
 export async function newOperator(
   cluster: Cluster,
   bundle: Bundle,
@@ -191,7 +191,7 @@ export async function carry(
  * Logs in where the script belongs and runs it.
  *
  * @param options `--apply` and what the runbook says besides.
- * @param wanted statuses that are no failure.
+ * @param wanted statuses that are not failures.
  * @throws with the machine and the last lines that the script printed.
  */
 export async function runScript(

@@ -51,7 +51,7 @@ export async function packBundle(cluster: Cluster, inventory: unknown): Promise<
 const script = readFileSync(new URL('without-tools.sh', import.meta.url), 'utf8');
 const hidden = ['unshare', '--mount', 'bash', '-c', script, 'without-tools.sh'];
 
-/** A person who works on machines that have no etcd tools and no jq. Nothing is carried yet. */
+/** An operator who works on machines that have no etcd tools and no jq. Nothing is carried yet. */
 export const sendWithoutTools = (
   { bundle, folder }: Archives,
   cluster: Cluster,

@@ -11,7 +11,7 @@ export type Recording = {
   readonly execs: number;
   /** How many of them were still there to be read; the others lived for microseconds. */
   readonly read: number;
-  /** How often the kernel dropped events; more than 0 means the proof has a hole. */
+  /** How often the kernel dropped events; more than 0 means the recording is incomplete. */
   readonly lost: number;
   /** One line per start: its arguments as JSON. */
   readonly lines: readonly string[];

@@ -11,7 +11,7 @@ export type Computer = Readonly<Record<Kind, ReadonlySet<string>>>;
 type Kind = 'processes' | 'namespaces' | 'mounts' | 'links' | 'cgroups' | 'lab files';
 
 /** What this computer holds now. Kernel threads come and go by themselves and are left out. */
-export async function takeStock(directory: string): Promise<Computer> {
+export async function listResources(directory: string): Promise<Computer> {
   const processes = new Set<string>();
   const namespaces = new Set<string>();
   for (const pid of await readdir('/proc')) {
@@ -62,8 +62,8 @@ export type Residue = {
   readonly ours: readonly string[];
 };
 
-/** Compares two lists; what others start meanwhile is reported and is no failure. */
-export function compareStock(before: Computer, after: Computer, states: readonly State[]): Residue {
+/** Compares two lists; what others start meanwhile is reported and is not a failure. */
+export function findLeaks(before: Computer, after: Computer, states: readonly State[]): Residue {
   const lines: string[] = [];
   const ours: string[] = [];
   for (const kind of Object.keys(before) as Kind[]) {

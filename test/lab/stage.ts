@@ -46,7 +46,7 @@ export type Stage = {
   readonly name: string;
   readonly network: Network;
   readonly controlPlane: ControlPlane;
-  /** A line for the person who watches. */
+  /** A line for the operator who watches. */
   readonly note: (text: string) => void;
 };
 
@@ -127,7 +127,7 @@ export async function lose(stage: Stage, cluster: Cluster, ids: readonly string[
 
 /**
  * Waits until Swarm has noticed that it has no leader any more. For some 30 s after a silent loss
- * its commands hang instead; no person has logged in by then.
+ * its commands hang instead; no operator has logged in by then.
  */
 export async function loseLeader(cluster: Cluster): Promise<void> {
   const [first] = serversOf(cluster);
@@ -187,14 +187,14 @@ export type Recovery = {
   readonly recovery?: Readonly<Record<string, unknown>>;
   /** A bundle compiled earlier, instead of one compiled now. */
   readonly bundle?: Bundle;
-  /** A person who has carried a bundle in another way. */
+  /** An operator who has carried a bundle in another way. */
   readonly operator?: Operator;
 };
 
 /** A recovery whose bundle is on every machine and whose operator is ready. */
-export type Begun = {
+export type PendingRecovery = {
   readonly operator: Operator;
-  /** Follows the plan and counts; proves nothing. */
+  /** Follows the plan and counts; verifies nothing. */
   readonly follow: (story?: Story) => Promise<Omit<Outcome, 'proofs'>>;
 };
 
@@ -203,7 +203,7 @@ export async function startRecovery(
   stage: Stage,
   cluster: Cluster,
   how: Recovery = {},
-): Promise<Begun> {
+): Promise<PendingRecovery> {
   const compileNow = (): Promise<Bundle> => {
     const states = { ...statesOf(cluster), ...how.states };
     return compileBundle(
@@ -261,13 +261,13 @@ function withPower(stage: Stage, story: Story, boots: { seconds: number }): Stor
   return { ...story, before, after };
 }
 
-/** What a scenario runs through to its proofs. */
+/** What a scenario runs through to its checks. */
 export type Trial = Recovery & { readonly story?: Story; readonly expected?: Expectation };
 
-/** Outcome of a recovery, and the person who did it. */
+/** Outcome of a recovery, and the operator who did it. */
 export type Recovered = Outcome & { readonly operator: Operator };
 
-/** Compiles, carries, runs every script in order, and runs all proofs. */
+/** Compiles, carries, runs every script in order, and runs all checks. */
 export async function recover(
   stage: Stage,
   { cluster, baseline }: Prepared,
@@ -308,7 +308,7 @@ export async function loseAndRecover(
     PrepareOptions & {
       readonly specs?: readonly HostSpec[];
       readonly lost?: readonly string[];
-      /** Begins only when Swarm has noticed the loss, as a person would who is called at night. */
+      /** Begins only when Swarm has noticed the loss, as an operator would who is called at night. */
       readonly late?: boolean;
     } = {},
 ): Promise<Recovered> {

@@ -165,7 +165,7 @@ function kill(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');
   } catch {
-    // Gone between the look and the kill.
+    // Gone between the probe and the kill.
   }
 }
 

@@ -13,7 +13,7 @@ export type Row = {
   readonly failure: string | null;
 };
 
-const heads = 'scenario,against,seconds,writable,API,log-ins,scripts,edited,verdict,all';
+const heads = 'scenario,against,seconds,writable,API,logins,scripts,verdict,all';
 
 /**
  * Prints the table; `seconds` is the recovery alone, and of it `writable` and `API` what passed from
@@ -29,8 +29,6 @@ export function printTable(rows: readonly Row[]): void {
     ),
     outcome === null ? '-' : String(outcome.logIns),
     outcome === null ? '-' : String(outcome.scriptRuns),
-    // Scripts are run as compiled: there is no place where a value could be edited.
-    '0',
     failure === null ? (outcome?.verdict ?? 'recovered') : 'FAILED',
     `${total.toFixed(0)} s`,
   ]);

@@ -12,7 +12,7 @@ type Accepted = {
 };
 
 export type WriterWatch = {
-  /** Ends the watch and proves that no two clusters were writable at the same time. */
+  /** Ends the watch and verifies that no two clusters were writable at the same time. */
   readonly stop: () => Promise<string>;
   /** Hosts that accepted a write since the given moment. */
   readonly writableSince: (moment: number) => readonly string[];

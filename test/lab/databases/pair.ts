@@ -19,7 +19,7 @@ export type Pair = {
   readonly passwords: string;
 };
 
-/** What one look at an instance showed. */
+/** What one probe at an instance showed. */
 export type InstanceState = 'writable' | 'read-only' | 'silent';
 
 /** Home of an instance on its machine. Outside the Control Plane's data directory. */

@@ -52,7 +52,7 @@ export function watchApi(cluster: Cluster, host: Host): ApiWatch {
   return { answers, ...watch };
 }
 
-/** Runs a look at a steady pace; a look that takes longer than its turn delays the next. */
+/** Runs a probe at a steady pace; a probe that takes longer than its turn delays the next. */
 function every(
   milliseconds: number,
   look: (number: number) => Promise<void>,

@@ -70,8 +70,8 @@ export const guideOrderOlder: Scenario = {
     });
     const last = begun.operator.runs.at(-1);
     const said = last?.output ?? '';
-    if (!/before Control Plane 0\.7/.test(said))
-      throw new Error(`the stop does not say why:\n${said}`);
+    if (!/requires Control Plane 0\.7/.test(said))
+      throw new Error(`the error does not say why:\n${said}`);
     const changed = last === undefined ? [] : changesOf(last);
     if (changed.length > 0) throw new Error(`it changed something first: ${changed[0]}`);
     return {

@@ -48,7 +48,7 @@ export const undo: Scenario = {
   },
 };
 
-/** Path, mode, owner and sum of all there is in the data directory, but for our own folder. */
+/** Path, mode, owner and sum of all there is in the data directory, except for our own folder. */
 async function contents(cluster: Cluster): Promise<string> {
   const host = hostOf(cluster, 'host-1');
   const script = `cd '${host.dataDirectory}'

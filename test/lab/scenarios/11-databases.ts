@@ -43,7 +43,7 @@ const oldIndex = 20_000;
 const secondsToNotice = 60;
 
 /**
- * When a person can be there at the earliest. For up to 40 s after its loss of quorum Swarm has not
+ * When an operator can be there at the earliest. For up to 40 s after its loss of quorum Swarm has not
  * noticed it, and `docker info` takes 20 s (measured), which says nothing about a recovery.
  */
 const secondsToLogIn = 45;
@@ -61,7 +61,7 @@ const secondsToPromote = 5;
 const secondsWithout = 60;
 
 /** A cluster with a database on its two clients, under watch, in the moment of the loss. */
-type Struck = {
+type Incident = {
   readonly prepared: Prepared;
   readonly pair: Pair;
   readonly watch: Watch;
@@ -78,24 +78,24 @@ export const databasesSurvive: Scenario = {
   generation: '0.9',
   long: true,
   run: async (stage) => {
-    const struck = await strike(stage, 'closed');
-    return watched(struck, async () => {
-      const { prepared, pair, watch } = struck;
+    const incident = await causeIncident(stage, 'closed');
+    return watched(incident, async () => {
+      const { prepared, pair, watch } = incident;
       const api = watchApi(prepared.cluster, hostOf(prepared.cluster, 'host-1'));
       const ofPhase4: string[] = [];
-      const outcome = await recovery(stage, struck, {}, async () => {
-        ofPhase4.push(await verifyClientsUntouched(struck), await verifyLoggedInAnew(struck));
+      const outcome = await recovery(stage, incident, {}, async () => {
+        ofPhase4.push(await verifyClientsUntouched(incident), await verifyLoggedInAgain(incident));
       }).finally(api.stop);
       await watch.stop();
       const began = firstApply(outcome.operator);
-      const writable = writableAfter(struck, began);
+      const writable = writableAfter(incident, began);
       for (const one of outcome.operator.runs.slice(0, 4)) stage.note(one.output);
       const phase3 = endOf(outcome.operator, '-rewrite-on-');
       const late = (writable - phase3) / 1000;
       if (late > 5) throw new Error(`writable only ${late.toFixed(1)} s after the end of phase 3`);
       const ready = api.answers.find((answer) => answer.ready && answer.at > began)?.at ?? null;
       if (ready === null) throw new Error('the API never answered');
-      tell(stage, struck, [
+      printTimes(stage, incident, [
         ['first --apply to writable', writable - began],
         ['first --apply to the API', ready - began],
         ['end of phase 3 to writable', writable - phase3],
@@ -117,14 +117,14 @@ export const databasesWithoutWindow: Scenario = {
   generation: '0.9',
   extra: true,
   run: async (stage) => {
-    const struck = await strike(stage, 'silent');
-    return watched(struck, async () => {
-      const { pair, watch } = struck;
+    const incident = await causeIncident(stage, 'silent');
+    return watched(incident, async () => {
+      const { pair, watch } = incident;
       let restarted = 0;
       let hung = '';
-      const outcome = await recovery(stage, struck, { tokenWindow: 0 }, async () => {
+      const outcome = await recovery(stage, incident, { tokenWindow: 0 }, async () => {
         await sleep(secondsWithout * 1000);
-        hung = await verifyHung(struck);
+        hung = await verifyHung(incident);
         stage.note(`${hung}; restarting the database`);
         restarted = Date.now();
         await Promise.all(pair.instances.map((instance) => restartPatroni(instance)));
@@ -133,8 +133,8 @@ export const databasesWithoutWindow: Scenario = {
         );
       });
       await watch.stop();
-      const writable = writableAfter(struck, restarted);
-      tell(stage, struck, [
+      const writable = writableAfter(incident, restarted);
+      printTimes(stage, incident, [
         ['first --apply to writable', writable - firstApply(outcome.operator)],
         ['restart of the database to writable', writable - restarted],
       ]);
@@ -158,7 +158,7 @@ export const databasesWithoutWindow: Scenario = {
 type Loss = 'silent' | 'closed';
 
 /** Builds everything, loses two servers and waits until the database is read-only. */
-async function strike(stage: Stage, loss: Loss): Promise<Struck> {
+async function causeIncident(stage: Stage, loss: Loss): Promise<Incident> {
   const clients = [4, 5].map((number) => ({
     id: `host-${number}`,
     number,
@@ -170,7 +170,7 @@ async function strike(stage: Stage, loss: Loss): Promise<Struck> {
       const software = await installDatabases();
       await ageRaftIndex(hostOf(cluster, 'host-1'), oldIndex);
       const hosts = clients.map(({ id }) => hostOf(cluster, id));
-      for (const host of hosts) await loginAnew(cluster, host);
+      for (const host of hosts) await forceNewLogin(cluster, host);
       made.push(await createPair(cluster, software, hosts));
     },
   });
@@ -191,37 +191,37 @@ async function strike(stage: Stage, loss: Loss): Promise<Struck> {
     await Promise.all(lost.map((id) => endControlPlane(hostOf(cluster, id))));
   }
   await lose(stage, cluster, lost);
-  const struck = { prepared, pair, watch, lostAt, containers, logins };
-  return watched(struck, async () => {
+  const incident = { prepared, pair, watch, lostAt, containers, logins };
+  return watched(incident, async () => {
     await until('a read-only database', secondsToNotice, async () =>
       readOnlySince(watch.samples, lostAt),
     );
-    stage.note(`read-only ${secondsToReadOnly(struck).toFixed(1)} s after the loss`);
+    stage.note(`read-only ${secondsToReadOnly(incident).toFixed(1)} s after the loss`);
     await sleep(Math.max(0, lostAt + secondsToLogIn * 1000 - Date.now()));
-    return struck;
+    return incident;
   });
 }
 
 /** A failure of the recovery ends the watch and is reported last, after Patroni's last output. */
-async function watched<T>(struck: Struck, work: () => Promise<T>): Promise<T> {
+async function watched<T>(incident: Incident, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
-    await struck.watch.stop();
-    const logs = await Promise.all(struck.pair.instances.map((one) => readLastLogs(one)));
+    await incident.watch.stop();
+    const logs = await Promise.all(incident.pair.instances.map((one) => readLastLogs(one)));
     const message = error instanceof Error ? error.message : String(error);
-    const last = struck.watch.samples.slice(-5).map((sample) => JSON.stringify(sample));
+    const last = incident.watch.samples.slice(-5).map((sample) => JSON.stringify(sample));
     throw new Error([...logs, '--- last seen of the database', ...last, message].join('\n'));
   }
 }
 
 function recovery(
   stage: Stage,
-  struck: Struck,
+  incident: Incident,
   settings: Readonly<Record<string, unknown>>,
   afterPhase4: () => Promise<void>,
 ): Promise<Outcome & { readonly operator: Operator }> {
-  const { prepared } = struck;
+  const { prepared } = incident;
   return recover(stage, prepared, {
     recovery: settings,
     story: {
@@ -238,7 +238,7 @@ async function endControlPlane(host: Host): Promise<void> {
 }
 
 /** A client that logs in again holds a token of today's raft index. */
-async function loginAnew(cluster: Cluster, host: Host): Promise<void> {
+async function forceNewLogin(cluster: Cluster, host: Host): Promise<void> {
   const before = await containerOf(host);
   await endControlPlane(host);
   await until(`another container of ${host.service}`, 60, async () => {
@@ -261,14 +261,14 @@ async function containerOf(host: Host): Promise<string> {
  * The clients' Control Planes are fresh and healthy soon after phase 4. A process that was without etcd
  * for long may have ended and been started again by Swarm; how many are those of before the loss is said.
  */
-async function verifyClientsUntouched(struck: Struck): Promise<string> {
-  const { cluster } = struck.prepared;
-  const ids = [...struck.containers.keys()];
+async function verifyClientsUntouched(incident: Incident): Promise<string> {
+  const { cluster } = incident.prepared;
+  const ids = [...incident.containers.keys()];
   const began = Date.now();
   await waitHealthy(cluster, hostOf(cluster, 'host-1'), ids, secondsToReport);
   const seconds = ((Date.now() - began) / 1000).toFixed(0);
   let kept = 0;
-  for (const [id, container] of struck.containers) {
+  for (const [id, container] of incident.containers) {
     if ((await containerOf(hostOf(cluster, id))) === container) kept += 1;
   }
   return (
@@ -278,7 +278,7 @@ async function verifyClientsUntouched(struck: Struck): Promise<string> {
 }
 
 /** What the window is for: every instance has logged in to etcd again, by its own log. */
-async function verifyLoggedInAnew({ pair, logins }: Struck): Promise<string> {
+async function verifyLoggedInAgain({ pair, logins }: Incident): Promise<string> {
   const names = pair.instances.map(({ host }) => host.id);
   let held = names;
   const none = async () => {
@@ -298,9 +298,9 @@ async function verifyLoggedInAnew({ pair, logins }: Struck): Promise<string> {
  * A leader may write for one more loop_wait right after the restore. It read its lock from the old
  * etcd in the moment that one was stopped, and has its lease, which the snapshot holds, kept alive
  * by the restored one: of all requests the one for which etcd looks at no token (measured). Its
- * next look hangs, and it steps down for good.
+ * next poll hangs, and it steps down for good.
  */
-async function verifyHung({ pair, watch, logins }: Struck): Promise<string> {
+async function verifyHung({ pair, watch, logins }: Incident): Promise<string> {
   const now = await Promise.all(pair.instances.map(loginsOf));
   if (now.some((count, index) => count !== logins[index])) {
     throw new Error('an instance logged in again without a window: nothing is shown by this');
@@ -320,7 +320,7 @@ type Outage = { readonly from: number; readonly until: number };
 
 /**
  * From the first write on, no second without one. Only where a busy computer needs longer from phase 3
- * to phase 4 than Patroni tries again may its leader step down, and then until its next look after it.
+ * to phase 4 than Patroni tries again may its leader step down, and then until its next poll after it.
  */
 function verifySteady(samples: readonly Sample[], writable: number, outage?: Outage): string {
   const { retry_timeout, loop_wait } = dynamic;
@@ -347,13 +347,13 @@ function readOnlySince(samples: readonly Sample[], lostAt: number): number | nul
   return samples.find((sample) => sample.at > lostAt && isReadOnly(sample))?.at ?? null;
 }
 
-function secondsToReadOnly({ watch, lostAt }: Struck): number {
+function secondsToReadOnly({ watch, lostAt }: Incident): number {
   const at = readOnlySince(watch.samples, lostAt);
   if (at === null) throw new Error('the database never became read-only');
   return (at - lostAt) / 1000;
 }
 
-function writableAfter({ watch }: Struck, moment: number): number {
+function writableAfter({ watch }: Incident, moment: number): number {
   const at = firstWrite(samplesBetween(watch.samples, moment, Date.now()));
   if (at === null) throw new Error('the database never became writable again');
   return at;
@@ -373,8 +373,12 @@ function endOf(operator: Operator, name: string): number {
 }
 
 /** The scenario's own table, in seconds. */
-function tell(stage: Stage, struck: Struck, rows: readonly (readonly [string, number])[]): void {
-  const all = [['loss to read-only', secondsToReadOnly(struck) * 1000] as const, ...rows];
+function printTimes(
+  stage: Stage,
+  incident: Incident,
+  rows: readonly (readonly [string, number])[],
+): void {
+  const all = [['loss to read-only', secondsToReadOnly(incident) * 1000] as const, ...rows];
   for (const [name, milliseconds] of all) {
     stage.note(`${name.padEnd(36)} ${(milliseconds / 1000).toFixed(1).padStart(6)} s`);
   }

@@ -80,14 +80,14 @@ async function verifyRefused(
   revisions: readonly number[],
 ): Promise<readonly string[]> {
   const first = scriptOf(operator.bundle, 'prepare');
-  const before = await worldOf(operator.cluster, stale);
+  const before = await describeState(operator.cluster, stale);
   const ran = await runScript(operator, first.path, ['--apply', ...fencing(operator, first)], [78]);
   const wanted = [fresh.id, ...revisions.map(String)];
   const absent = wanted.filter((word) => !new RegExp(`\\b${word}\\b`).test(ran.output));
-  if (absent.length > 0) throw new Error(`the stop does not name ${absent}:\n${ran.output}`);
+  if (absent.length > 0) throw new Error(`the error does not name ${absent}:\n${ran.output}`);
   const changes = changesOf(ran);
   if (changes.length > 0) throw new Error(`it changed something first: ${changes[0]}`);
-  const after = await worldOf(operator.cluster, stale);
+  const after = await describeState(operator.cluster, stale);
   if (before !== after) throw new Error(`the refusal changed host-1:\n${before}\n--\n${after}`);
   stage.note(`phase 1 on ${stale.id} stops and names ${fresh.id}`);
   const figures = revisions.join(' and ');
@@ -95,7 +95,7 @@ async function verifyRefused(
 }
 
 /** What a refused script must leave as it was: files, containers and Swarm of a host, and etcd. */
-async function worldOf(cluster: Cluster, host: Host): Promise<string> {
+async function describeState(cluster: Cluster, host: Host): Promise<string> {
   const own = "-path ./plan-recovery -prune -o ! -path '*/member/*'";
   const files = `cd '${host.dataDirectory}' && find . ${own} -type f -print0 | sort -z`;
   const sums = await run(host.machine, ['sh', '-c', `${files} | xargs -0 sha256sum`]);

@@ -147,7 +147,7 @@ async function bringBack(winner: Operator, id: string): Promise<string> {
   ]);
   const members = await membersOf(hostOf(cluster, hostIdOf(bundle)));
   const names = members.filter((one) => one.started && !one.learner).map((one) => one.name);
-  if (!names.includes(id)) throw new Error(`${id} is no voter: ${names.join()}`);
+  if (!names.includes(id)) throw new Error(`${id} is not a voting member: ${names.join()}`);
   return `${id} votes in the cluster of ${hostIdOf(bundle)}`;
 }
 
@@ -155,7 +155,8 @@ async function bringBack(winner: Operator, id: string): Promise<string> {
 async function verifyRefused(operator: Operator, kept: string): Promise<string> {
   const first = scriptOf(operator.bundle, 'prepare');
   const ran = await runScript(operator, first.path, ['--apply', ...fencing(operator, first)], [78]);
-  if (!ran.output.includes(kept)) throw new Error(`the stop does not name ${kept}:\n${ran.output}`);
+  if (!ran.output.includes(kept))
+    throw new Error(`the error does not name ${kept}:\n${ran.output}`);
   const changes = changesOf(ran);
   if (changes.length > 0) throw new Error(`it changed something first: ${changes[0]}`);
   return `phase 1 on ${first.host} stops without a change and names ${kept}`;

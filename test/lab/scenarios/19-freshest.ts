@@ -65,7 +65,7 @@ async function triage(
   const time = `triage.sh on ${host.id} (${state}): ${seconds.toFixed(1)} s, status ${ran.status}`;
   stage.note(time);
   // For some seconds after a loss a member can still name a leader.
-  if (again && ran.status === 75 && ran.stdout.includes('Look again in 15 s')) {
+  if (again && ran.status === 75 && ran.stdout.includes('again in 15 s')) {
     await sleep(15_000);
     return triage(stage, host, state, wanted, false);
   }

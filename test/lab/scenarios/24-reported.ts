@@ -51,14 +51,14 @@ export const reported: readonly Scenario[] = [
   },
   {
     name: '26',
-    title: 'the survivor has left its Swarm: a new one from the stack file, with the data of now',
+    title: 'the survivor has left its Swarm: a new one from the stack file, with its current data',
     generation: '0.9',
     extra: true,
     run: newSwarm,
   },
 ];
 
-/** Nothing answers where the inventory says, and a person confirms that the others are off. */
+/** Nothing answers where the inventory says, and an operator confirms that the others are off. */
 async function otherPorts(stage: Stage): Promise<Outcome> {
   const ports = { api: 3100, etcdClient: 12379, etcdPeer: 12380 };
   const specs = servers(3).map((spec) => ({ ...spec, ports }));

@@ -105,11 +105,11 @@ export const losses: readonly Scenario[] = [
   },
   {
     name: '20',
-    title: '3 servers, 2 lost, both return: nothing but recover.sh, four log-ins',
+    title: '3 servers, 2 lost, both return: nothing but recover.sh, four logins',
     generation: '0.9',
     run: async (stage) => {
       const outcome = await loseAndRecover(stage, { ...withDatabase, story: { recover: true } });
-      if (outcome.logIns !== 4) throw new Error(`${outcome.logIns} log-ins instead of 4`);
+      if (outcome.logIns !== 4) throw new Error(`${outcome.logIns} logins instead of 4`);
       return outcome;
     },
   },
