@@ -86,7 +86,8 @@ require_synchronized_clock() {
   local_time=$(date +%s)
   skew=$((remote_time - local_time))
   if ((${skew#-} > 15)); then
-    die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" 'synchronize them, then run this script again'
+    die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
+      'synchronize them, then run this script again'
   fi
 }
 

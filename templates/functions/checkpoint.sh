@@ -19,7 +19,9 @@ END
 load_checkpoint() {
   local key value
   declare -gA CHECKPOINT=()
-  if [[ ! -s plan-recovery/seal ]]; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
+  if [[ ! -s plan-recovery/seal ]]; then
+    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
+  fi
   while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
   if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
     die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
@@ -48,7 +50,9 @@ require_valid_checkpoint() {
   original=$(get_original_data_dir)
   lock_etcd_database "${original}/member/snap/db"
   digest=$(get_data_digest "${original}")
-  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then die 78 "the data in ${original} has changed since phase 1" "${fix}"; fi
+  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then
+    die 78 "the data in ${original} has changed since phase 1" "${fix}"
+  fi
   require_renamable_data
 }
 
@@ -64,11 +68,14 @@ lock_etcd_database() {
 }
 
 require_previous_phase() {
-  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"; fi
+  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
+    die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
+  fi
   if ! is_data_set_aside; then
     die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
   elif [[ ! -d etcd/member/wal ]]; then
-    die 78 'the restored etcd/ is missing or incomplete' "roll back with ${UNDO_SCRIPT}, then run ${PREPARE_SCRIPT} again"
+    die 78 'the restored etcd/ is missing or incomplete' \
+      "roll back with ${UNDO_SCRIPT}, then run ${PREPARE_SCRIPT} again"
   fi
 }
 
@@ -76,7 +83,8 @@ require_previous_phase() {
 require_no_rival_recovery() {
   local host
   for host in ${CHECKPOINT[survivors]}; do
-    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" 'running|held' probe_survivor "${host}"; then
+    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
+      'running|held' probe_survivor "${host}"; then
       die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
         "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi

@@ -40,7 +40,9 @@ require_valid_certificates() {
     fi
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
     public_key=$(openssl pkey -pubout -in "${directory}/${name}.key" 2>/dev/null) || public_key='unreadable'
-    if [[ "${public_key}" != "${certified_key}" ]]; then die 78 "${name}.key does not match ${name}.crt" "${restore}"; fi
+    if [[ "${public_key}" != "${certified_key}" ]]; then
+      die 78 "${name}.key does not match ${name}.crt" "${restore}"
+    fi
   done
 
   # Before OpenSSL 3.2, the exit status does not show a mismatch.

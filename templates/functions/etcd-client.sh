@@ -76,7 +76,9 @@ report_fault_tolerance() {
   local count
   count=$(get_voters | wc -l)
   info "${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
-  if ((count == 2)); then warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'; fi
+  if ((count == 2)); then
+    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
+  fi
 }
 
 # Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.

@@ -33,6 +33,8 @@ set_option() {
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
-  if [[ ! "${value}" =~ ${pattern} ]]; then die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"; fi
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+  fi
   OPTIONS["${flag}"]="${value}"
 }

@@ -39,7 +39,9 @@ skip_newest_raft_snapshot() {
       "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"
   fi
   newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
-  if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then die_with_backups "etcd cannot read this host's data: ${failure}"; fi
+  if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
+    die_with_backups "etcd cannot read this host's data: ${failure}"
+  fi
   info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
   run mv -- "${newest}" "${newest}.aside"
 }

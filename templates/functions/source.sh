@@ -47,7 +47,8 @@ require_same_source() {
   local restored
   restored=$(<"${RUN_DIR}/source")
   if [[ "${OPTIONS[--from]:-${restored}}" != "${restored}" ]]; then
-    die 78 "phase 2 has already restored ${restored}" "leave out --from to continue, or roll back with ${UNDO_SCRIPT} first"
+    die 78 "phase 2 has already restored ${restored}" \
+      "leave out --from to continue, or roll back with ${UNDO_SCRIPT} first"
   fi
 }
 
@@ -151,7 +152,9 @@ die_with_backups() {
     info "Backup: revision ${revision}, age ${age}: ${path}"
     if [[ -z "${best}" ]]; then printf -v best '%q' "${path}"; fi
   done <<<"${backups}"
-  if [[ -n "${BACKUP_FILE:-}" ]]; then info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"; fi
+  if [[ -n "${BACKUP_FILE:-}" ]]; then
+    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
+  fi
   info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
   die 78 "${problem}" "restore a backup: bash recover.sh --from ${best:-FILE}"
 }
@@ -168,7 +171,7 @@ prepare_snapshot() {
   fi
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"
-    extract_snapshot "${BACKUP_FILE}" "${candidate}"
+    run extract_snapshot "${BACKUP_FILE}" "${candidate}"
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
   require_highest_revision "${revision}"

@@ -25,7 +25,9 @@ pin_service() {
   if [[ "${old_node}" == "${node}" ]]; then return; fi
   constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
   while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
-    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then changes+=(--constraint-rm "${constraint}"); fi
+    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
+      changes+=(--constraint-rm "${constraint}")
+    fi
   done <<<"${constraints}"
   run docker service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
   if [[ -n "${old_node}" ]]; then # a new Swarm does not know it

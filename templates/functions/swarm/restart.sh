@@ -57,7 +57,8 @@ restart_hosts() {
     release_service "${SERVICE_OF["${host}"]}" --force
   done
   for host in "$@"; do
-    wait_for "${DEADLINE_API}" "${host} to restart" running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
+    wait_for "${DEADLINE_API}" "${host} to restart" \
+      running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
     wait_for_healthy_hosts "${host}"
     run mv -T -- "${RUN_DIR}/restarting.${host}" "${RUN_DIR}/restarted.${host}"
   done
@@ -66,8 +67,10 @@ restart_hosts() {
 # If Docker has given up on the Swarm, the container keeps running, but nothing would start it again.
 require_ready_node() {
   local host="$1"
-  if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" ready probe_service_node "${SERVICE_OF["${host}"]}"; then
-    die 75 "the Swarm node of ${host} is ${LAST_STATE}" "on ${host}: systemctl restart docker; then run this script again"
+  if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" \
+    ready probe_service_node "${SERVICE_OF["${host}"]}"; then
+    die 75 "the Swarm node of ${host} is ${LAST_STATE}" \
+      "on ${host}: systemctl restart docker; then run this script again"
   fi
 }
 

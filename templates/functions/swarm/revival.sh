@@ -28,9 +28,18 @@ require_swarm_manager() {
   case "${node_state}:${is_manager}" in
     active:true | pending:true) ;;
     locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
-    pending:*) die 75 'this machine is still connecting to its Swarm' "run this script again in a minute. If no manager is left: ${start_over}" ;;
-    active:*) die 78 'this machine is a Swarm worker' "on a manager: docker node promote. If no manager is left: ${start_over}" ;;
-    *) die 78 "this machine's Swarm is in state ${node_state}: ${error}" "systemctl restart docker. If that does not help: ${start_over}" ;;
+    pending:*)
+      die 75 'this machine is still connecting to its Swarm' \
+        "run this script again in a minute. If no manager is left: ${start_over}"
+      ;;
+    active:*)
+      die 78 'this machine is a Swarm worker' \
+        "on a manager: docker node promote. If no manager is left: ${start_over}"
+      ;;
+    *)
+      die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
+        "systemctl restart docker. If that does not help: ${start_over}"
+      ;;
   esac
 }
 
@@ -39,7 +48,8 @@ get_swarm_action() {
   local listing reachable leader
   local -a other_managers
   # shellcheck disable=SC2016  # a jq variable
-  listing=$(get_docker_info '.Swarm | .NodeID as $own | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
   read -ra other_managers <<<"${listing}"
   reachable=$(get_listening 2 "${other_managers[@]}" | wc -l)
   if ((${#other_managers[@]} == 0)); then
@@ -58,7 +68,8 @@ get_swarm_action() {
 require_no_autolock() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
-  if [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" || ! -r "${docker_root}/swarm/docker-state.json" ]]; then
+  if [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
       'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
   elif grep -q ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then

@@ -18,7 +18,9 @@ require_service_as_planned() {
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then return; fi
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if ! has_data_dir_among "${sources}"; then die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"; fi
+  if ! has_data_dir_among "${sources}"; then
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"
+  fi
   port=$(jq -r '.Config.Env[] | capture("^PGEDGE_HTTP__PORT=(?<port>.*)").port' <<<"${container}")
   if [[ -n "${port}" && "${port}" != "${API_URL##*:}" ]]; then
     die 78 "${SERVICE} serves its API on port ${port}, not ${API_URL##*:}" "${fix}"
@@ -38,7 +40,8 @@ has_data_dir_among() {
 require_service_stopped() {
   local replicas state
   if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die 75 'the Swarm has no leader, or Docker does not answer' "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+    die 75 'the Swarm has no leader, or Docker does not answer' \
+      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   fi
   replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
   state=$(get_service_state)
@@ -85,8 +88,8 @@ stop_returning_service() { kill_containers; }
 start_returning_service() {
   local replicas
   # Swarm starts a held service by itself, but a rollback may have scaled it down.
-  if replicas=$(with_timeout 3 'docker' service inspect "${SERVICE}" 2>/dev/null | jq '.[0].Spec.Mode.Replicated.Replicas') \
-    && [[ "${replicas}" == 0 ]]; then
+  if replicas=$(with_timeout 3 'docker' service inspect "${SERVICE}" 2>/dev/null \
+    | jq '.[0].Spec.Mode.Replicated.Replicas') && [[ "${replicas}" == 0 ]]; then
     hold_service "${SERVICE}" "${DATA_DIR}"
   fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
