@@ -31,6 +31,8 @@ report_failure() {
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
+  elif [[ -n "${etcd_request:-}" ]]; then
+    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
   fi
@@ -85,7 +87,7 @@ start_log() {
   mkdir -p -- plan-recovery
   LOG_FILE="${DATA_DIR}/plan-recovery/log"
   log "All checks passed: ${given_options}"
-  cat -- "${SCRATCH}/log" >>"${LOG_FILE}"
+  cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
 main() {

@@ -2,6 +2,8 @@ etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
   with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
 }
 

@@ -8,8 +8,11 @@ get_uptime() {
 # Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
   local seconds="$1"
+  local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  wait "$!" || return
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.

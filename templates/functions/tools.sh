@@ -5,7 +5,7 @@ use_bundled_tools() {
   architecture=$(uname -m)
   architecture="${architecture/#x86_64/amd64}"
   architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/" | sort -k 2) || expected=''
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
 
   for folder in "${SELF%/*}"{,/..,/../..}; do
     if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
