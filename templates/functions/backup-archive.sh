@@ -97,7 +97,7 @@ get_snapshot_facts() {
   token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
   timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
     | jq --argjson size "${size}" --arg ca "${token:7:64}" \
-      '{revision, keys: .totalKey, storageVersion: (.version // "3.5"), $size, raw: ($size % 512 == 0), $ca}'
+      '{revision, keys: .totalKey, storageVersion: (.version // "3.5"), $size, $ca}'
 }
 
 # Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
@@ -192,7 +192,8 @@ open_backup() {
   [[ "${version}" =~ ^3\.[56](\.|$) ]] || die 78 "${file} has etcd storage version ${version}, not 3.6" \
     'use a backup that no later etcd release has opened'
   ca=$(jq -r .ca "${directory}/manifest.json")
-  [[ -n "${ca}" ]] || die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
+  [[ -n "${ca}" ]] || die 78 "${file} is not a Control Plane backup: it holds no join token" \
+    "use a backup of ${CLUSTER}"
 }
 
 # Writes the etcd snapshot of a backup that open_backup has verified.

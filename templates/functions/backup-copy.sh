@@ -43,7 +43,8 @@ copy_off_host() {
       'correct the cause shown above, then run this script again. Behind a proxy, rclone needs before.proxy'
   fi
   now=$(date +%s)
-  printf '%s\n' "time ${now}" "file ${file##*/}" "encrypted ${encrypted:-no}" | run write_file plan-recovery/off-host-copy
+  printf '%s\n' "time ${now}" "file ${file##*/}" "encrypted ${encrypted:-no}" \
+    | run write_file plan-recovery/off-host-copy
 }
 
 try_transfer() {

@@ -127,9 +127,11 @@ write_manifest() {
   wait "${hashing}"
   snapshot_ca=$(jq -r .ca <<<"${facts}")
   own_ca=$(get_ca_fingerprint "${directory}/certificates/ca.crt")
-  [[ "${snapshot_ca}" == "${own_ca}" ]] || reject_new_backup 'the snapshot and certificates/ belong to different clusters'
+  [[ "${snapshot_ca}" == "${own_ca}" ]] \
+    || reject_new_backup 'the snapshot and certificates/ belong to different clusters'
 
-  checksums=$(cd -- "${directory}" && find . -type f -printf '%P\0' | sort -z | xargs -0 sha256sum --zero | tr '\0' '\n')
+  checksums=$(cd -- "${directory}" && find . -type f -printf '%P\0' | sort -z \
+    | xargs -0 sha256sum --zero | tr '\0' '\n')
   checksums+=$'\n'"$(<"${SCRATCH}/snapshot.sha256")  snapshot.db"
   jq -nR --arg cluster "${CLUSTER}" --arg host "${HOST}" --argjson created "${created}" --argjson facts "${facts}" \
     --arg missing "${MISSING}" --arg voters "${voters}" \

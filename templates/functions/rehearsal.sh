@@ -27,7 +27,8 @@ fail_rehearsal() {
 require_known_voters() {
   local voters voter
   if ! voters=$(get_known_voters "${PEER_URL}"); then
-    die 75 "${PEER_URL} does not list the etcd members" 'check the peer port in the inventory, then run this script again'
+    die 75 "${PEER_URL} does not list the etcd members" \
+      'check the peer port in the inventory, then run this script again'
   fi
   for voter in ${voters//,/ }; do
     if [[ "${voter}" != '(unstarted)' ]]; then require_known_server "${voter}"; fi

@@ -9,8 +9,8 @@ require_timer_scripts() {
 
 # Files are replaced one at a time, so that existing timers keep working if this is interrupted.
 install_timer_scripts() {
-  local directory="/usr/local/lib/$1"
-  local script
+  local name="$1"
+  local directory="/usr/local/lib/${name}" script
   run mkdir -p -- "${directory}/before"
   run rm -rf -- "${directory:?}/tools.new"
   if [[ -n "${BUNDLED_TOOLS_DIR:-}" ]]; then
@@ -85,10 +85,12 @@ END
 
 # Runs the installed copy, which also verifies that it finds its tools.
 take_first_backup() {
-  local script="/usr/local/lib/$1/before/snapshot-on-${HOST}.sh"
+  local name="$1"
+  local script="/usr/local/lib/${name}/before/snapshot-on-${HOST}.sh"
   flock --unlock "${LOCK_FD}"
   if ! bash "${script}" --apply >&3; then
-    die 1 'the timers are installed, but the first backup failed' "correct the error above, then run: bash ${script} --apply"
+    die 1 'the timers are installed, but the first backup failed' \
+      "correct the error above, then run: bash ${script} --apply"
   fi
 }
 

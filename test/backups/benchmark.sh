@@ -21,11 +21,13 @@ measure() {
 
 get_median() { sort -n "${WORK}/$1.seconds" | sed -n "$(((ROUNDS + 1) / 2))p"; }
 
-# Writes values of 1 MiB.
+# Writes values of 4 MiB.
 fill_database() {
   local key
-  head -c 783000 /dev/urandom | base64 -w 0 >"${WORK}/value"
-  for ((key = 0; key < MIB; key++)); do ctl put "/filler/${key}" <"${WORK}/value" >/dev/null; done
+  head -c 3M /dev/urandom | base64 -w 0 >"${WORK}/value"
+  for ((key = 0; key < MIB / 4; key++)); do
+    ctl put --max-request-bytes 10485760 "/filler/${key}" <"${WORK}/value" >/dev/null
+  done
   echo "database: $(du -m "${DATA}/etcd/member/snap/db" | cut -f 1) MiB"
 }
 

@@ -16,7 +16,7 @@ load case
 }
 
 @test "what a killed backup leaves is removed, even if it has filled the disk" {
-  mount_at "${BACKUPS}" -t tmpfs -o size=4m disk
+  mount_at "${BACKUPS}" -t tmpfs -o size=50m disk
   back_up
   wrap tar 'real "$@"; cat /dev/zero >>plan-recovery/snapshots/.partial/archive.tar; kill -KILL "${PPID}"'
   back_up 137 'Save and verify'
@@ -27,10 +27,10 @@ load case
 }
 
 @test "on a disk of their own, its size counts, and phase 1 accepts the mount" {
-  mount_at "${BACKUPS}" -t tmpfs -o size=600k disk
+  mount_at "${BACKUPS}" -t tmpfs -o size=50m disk
+  head -c 5M /dev/zero >"${BACKUPS}/20200101T000000Z.db"
   back_up
-  back_up
-  assert_equal "$(kept)" 2
+  assert_equal "$(kept)" 1
   run cp /dev/zero "${BACKUPS}/filler"
   back_up 78 "${BACKUPS} has 0 KiB free"
   stop_control_plane

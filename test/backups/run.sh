@@ -5,6 +5,10 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 bash test/scripts/quick-jq.sh
 export BATS_LIB_PATH="${PWD}/node_modules"
-bash test/backups/isolate.sh node_modules/bats/bin/bats --tap --timing "$@" test/backups \
-  | awk '{ print; fflush() } /^ok / { passed++ } /^not ok / { failed++ }
-      END { printf "backups: %d passed, %d failed\n", passed, failed }'
+mkdir -p .cache
+status=0
+bash test/backups/isolate.sh node_modules/bats/bin/bats --tap --timing "$@" test/backups | tee .cache/backups.tap \
+  || status="$?"
+awk '/^ok / { passed++ } /^not ok / { failed++ } END { printf "backups: %d passed, %d failed\n", passed, failed }' \
+  .cache/backups.tap
+exit "${status}"
