@@ -4,7 +4,7 @@ import { appendFile, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, hostOf } from '../cluster.ts';
-import { attempt } from '../machines.ts';
+import { attempt, until } from '../machines.ts';
 import { type Bundle, transcripts } from '../operator.ts';
 import type { Stage } from '../stage.ts';
 import { type Database, query } from './databases.ts';
@@ -30,7 +30,7 @@ export async function startIncident(site: Site, name: string) {
   );
   const commands: { readonly host: string; readonly at: number }[] = [];
   let pausedAt: number | undefined;
-  await sleep(5000);
+  await until('20 commits on every node', 180, async () => nodes.every(({ writer }) => writer.commits.length >= 20) || null);
 
   /** Runs a command in the bundle's directory on a host, and returns its output. */
   async function type(host: string, command: string, expectedStatus = 0): Promise<string> {
@@ -62,7 +62,6 @@ export async function startIncident(site: Site, name: string) {
       if (probes.some((probe) => probe.id === id && probe.rows.some((row) => !stored.has(row)))) {
         throw new Error(`${label} does not receive new rows`);
       }
-      if (writer.commits.length === 0) throw new Error(`${label} never accepted a write`);
       const acknowledged = nodes.filter((peer) => peer.id === id).flatMap((peer) => peer.writer.commits);
       const missing = acknowledged.filter((commit) => !stored.has(commit.id)).length;
       const outages = describeOutages(writer.commits, commands[0]?.at ?? 0, pausedAt ?? 0);
