@@ -115,7 +115,8 @@ require_valid_update() {
   directory=$(get_database_directory "${database}")
   down=$(jq -nr --arg removed "${removed_hosts}" '
     input as $request | input as $database | input as {$hosts}
-    | [($request.spec | .nodes, .services | .[]?.host_ids[]), ($database | .instances, .service_instances | .[]?.host_id)]
+    | [($request.spec | .nodes, .services | .[]?.host_ids[]),
+      ($database | .instances, .service_instances | .[]?.host_id)]
     | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
     | unique | join(",")' "${request_file}" "${directory}/database.json" "${SCRATCH}/hosts.json")
   if [[ -n "${down}" ]]; then

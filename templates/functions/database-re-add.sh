@@ -42,7 +42,8 @@ plan_additions() {
   ADDITIONS=()
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")
-    jq -e --arg host "${host}" --arg voters "${voters}" '.hosts[$host] or (.voters and $voters / "\n" - .voters != [])' \
+    jq -e --arg host "${host}" --arg voters "${voters}" \
+      '.hosts[$host] or (.voters and $voters / "\n" - .voters != [])' \
       "${directory}/record.json" >/dev/null || continue
     base_file="${directory}/removal.json"
     [[ -e "${base_file}" ]] || base_file="${directory}/request.json"
@@ -91,12 +92,12 @@ build_addition_request() {
 
 require_source_node() {
   local database="$1" request_file="$2"
-  local candidates
-  if ! jq -e '.spec.nodes | IN(.[].source_node; .[] | select(has("source_node") | not).name)' \
-    "${request_file}" >/dev/null; then
-    candidates=$(jq -r '[.spec.nodes[] | select(has("source_node") | not).name] | join(" or ")' "${request_file}")
+  local source_node candidates
+  source_node=$(jq -r 'first(.spec.nodes[].source_node | strings)' "${request_file}")
+  candidates=$(jq -r '[.spec.nodes[] | select(has("source_node") | not).name] | join(",")' "${request_file}")
+  if ! is_listed "${source_node}" "${candidates}"; then
     die 78 "could not choose the node of database ${database} to copy from" \
-      "repair any differences between its nodes, then add --database ${database} --source-node NODE: ${candidates}"
+      "repair any differences, then add --database ${database} --source-node NODE: ${candidates//,/ or }"
   fi
 }
 

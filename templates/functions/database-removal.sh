@@ -11,7 +11,8 @@ require_host_down() {
   fi
   # An uninitialized Control Plane at this address is the replacement machine.
   if [[ "${state}" != 'uninitialized' ]] \
-    && ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" closed probe_ports "${address}" "${ports[@]}"; then
+    && ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" \
+      closed probe_ports "${address}" "${ports[@]}"; then
     die 75 "${host} is still listening on ${LAST_STATE}" \
       'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
   fi
@@ -72,7 +73,8 @@ plan_removal() {
   local directory state
   directory=$(get_database_directory "${database}")
   if ! jq -e 'any(.hosts[]; has("etcd_mode"))' "${SCRATCH}/hosts.json" >/dev/null; then
-    die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" 'upgrade the Control Plane first'
+    die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
+      'upgrade the Control Plane first'
   fi
   echo "${hosts}" >"${directory}/removed-hosts"
   build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/removal.json"
@@ -104,9 +106,10 @@ build_removal_request() {
 # longer lists them, so a retry keeps the first entries.
 build_removal_record() {
   local directory="$1"
-  local voters
+  local hosts voters
+  hosts=$(<"${directory}/removed-hosts")
   voters=$(get_voters)
-  jq -nc --arg hosts "$(<"${directory}/removed-hosts")" --arg voters "${voters}" '
+  jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
     input as {$spec} | input as {$source_node} | input | .voters = $voters / "\n"
     | reduce ($spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))) as $host (.;
       .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node})' \

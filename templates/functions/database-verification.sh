@@ -33,7 +33,8 @@ assess_database() {
 
     | def state_problems:
         # Since Control Plane 0.11, a stopped instance makes its database degraded.
-        select(.state == "available" or $had_failed or (.state == "degraded" and any($instances[]; running | not)) | not)
+        select(.state == "available" or $had_failed
+          or (.state == "degraded" and any($instances[]; running | not)) | not)
         | "the database is \(.state): see GET /v1/databases/\(.id)/tasks";
       def instance_problems:
         $instances[] | select(running or excused | not)
@@ -117,11 +118,13 @@ sample_databases() {
       [[ "${waiting}" == "${reported}" ]] || info "Watching the instances and subscriptions of ${waiting}"
       reported="${waiting}"
     elif ((now - started >= DEADLINE_FRESH)); then
-      die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
+      die 75 "could not read the databases from ${RECOVERY_API}" \
+        'check the Control Plane log, then run this script again'
     fi
     sleep "${interval}"
   done
-  jq -c '.[] | if .unconfirmed and .problems == [] then .problems = ["too few samples to confirm replication"] else . end' \
+  jq -c '.[] | if .unconfirmed and .problems == []
+    then .problems = ["too few samples to confirm replication"] else . end' \
     <<<"${summary}"
 }
 

@@ -25,7 +25,12 @@ export type Database = {
   service_instances?: { state: string }[];
 };
 
-type Host = { id: string; etcd_mode?: string; cohort: { member_id: string }; status: { state: string } };
+type Host = {
+  id: string;
+  etcd_mode?: string;
+  cohort: { member_id: string };
+  status: { state: string };
+};
 type Response = readonly [status: number, body: unknown];
 
 export function readRecording<T = Database>(name: string): T {
@@ -46,7 +51,9 @@ export function createCluster() {
     overrides: new Map<string, Response>(),
     keyRoot: '',
     etcd: new Map<string, string>(),
-    members: hosts.map(({ id }, n) => `a${n}, started, ${id}, https://${id}:2380, https://${id}:2379, false`),
+    members: hosts.map(
+      ({ id }, n) => `a${n}, started, ${id}, https://${id}:2380, https://${id}:2379, false`,
+    ),
     /** For each node, its position in the WAL of other nodes. A query on any other node fails. */
     progress: {} as Record<string, Record<string, number>>,
     /** The output of docker, by the start of its arguments. */
@@ -119,13 +126,17 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
 
 function runEtcdctl(cluster: Cluster, command: string, key: string, input: string): string {
   const { etcd, keyRoot, database } = cluster;
-  if (command.includes('member remove')) cluster.members = cluster.members.filter((line) => !line.startsWith(key));
+  if (command.includes('member remove'))
+    cluster.members = cluster.members.filter((line) => !line.startsWith(key));
   if (command.includes('member')) return cluster.members.join('\n');
   if (command.includes(' put ')) etcd.set(key, input);
   const hostKey = `${keyRoot}/hosts/host-1`;
   if (command.includes('--keys-only')) return hostKey.startsWith(key) ? hostKey : '';
-  const spec = key === `${keyRoot}/database_specs/${database.id}` ? JSON.stringify(database.spec) : '';
+  const spec =
+    key === `${keyRoot}/database_specs/${database.id}` ? JSON.stringify(database.spec) : '';
   const value = etcd.get(key) ?? spec;
   if (!command.includes('-w json')) return value;
-  return JSON.stringify(value === '' ? {} : { kvs: [{ value: gzipSync(value).toString('base64') }] });
+  return JSON.stringify(
+    value === '' ? {} : { kvs: [{ value: gzipSync(value).toString('base64') }] },
+  );
 }

@@ -8,7 +8,10 @@ test('reports a created and a deleted database with their remedies, and changes 
   const { cluster, call } = await startHost();
   const [, deleted] = readRecording<{ databases: Database[] }>('old-snapshot-list').databases;
   cluster.database = { ...readRecording('healthy-with-replicas'), ...deleted };
-  cluster.docker = { 'service ls': 'id', 'service inspect': JSON.stringify(readRecording('swarm-services')) };
+  cluster.docker = {
+    'service ls': 'id',
+    'service inspect': JSON.stringify(readRecording('swarm-services')),
+  };
   expectExit(await call('start', 'report_database_drift'), 0, 'db1 was created after the backup');
   expectExit(
     await call('verify', 'verify_databases'),
@@ -21,14 +24,25 @@ test('reports a created and a deleted database with their remedies, and changes 
   expect(cluster.commands.join()).not.toMatch(/ (rm|put|del) /u);
 });
 
-test.each(['swarm', 'systemd'] as const)('%s: compares the local disk with the backup', async (orchestrator) => {
-  const { call, write, directory, loseInstanceData } = await startHost(orchestrator);
-  loseInstanceData();
-  const config = 'instances/db-n1-689qacsi/configs/patroni.yaml';
-  write(config, 'namespace: /patroni/\nscope: db:n1\n');
-  write('units/patroni-db-n1-689qacsi.service', `[Service]\nExecStart=/usr/bin/patroni ${directory}/${config}\n`);
-  expectExit(await call('start', 'report_database_drift'), 0, 'database db was created', 'db1 has no data on host-1');
-});
+test.each(['swarm', 'systemd'] as const)(
+  '%s: compares the local disk with the backup',
+  async (orchestrator) => {
+    const { call, write, directory, loseInstanceData } = await startHost(orchestrator);
+    loseInstanceData();
+    const config = 'instances/db-n1-689qacsi/configs/patroni.yaml';
+    write(config, 'namespace: /patroni/\nscope: db:n1\n');
+    write(
+      'units/patroni-db-n1-689qacsi.service',
+      `[Service]\nExecStart=/usr/bin/patroni ${directory}/${config}\n`,
+    );
+    expectExit(
+      await call('start', 'report_database_drift'),
+      0,
+      'database db was created',
+      'db1 has no data on host-1',
+    );
+  },
+);
 
 test('an API error does not make deployed databases look new', async () => {
   const { cluster, call } = await startHost();

@@ -27,7 +27,10 @@ function emitScript(orchestrator: string, name: string): string {
     mode: 'server',
     state: n === 1 ? 'alive' : 'returning',
   }));
-  const parsed = parseInventory(JSON.stringify({ cluster: 'acme', orchestrator, hosts }), 'inventory.json');
+  const parsed = parseInventory(
+    JSON.stringify({ cluster: 'acme', orchestrator, hosts }),
+    'inventory.json',
+  );
   const choice = parsed.ok && listRecoveryCandidates(parsed.inventory)[0];
   if (!parsed.ok || !choice) throw new Error(`invalid inventory: ${JSON.stringify(parsed)}`);
   const plan = buildPlan(parsed.inventory, assessQuorum(parsed.inventory), choice);
@@ -48,7 +51,12 @@ export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
   const cluster = createCluster();
   const directory = mkdtempSync(join(tmpdir(), 'databases-'));
   const listener: RequestListener = async (request, response) => {
-    const [status, body] = respond(cluster, request.method ?? '', request.url ?? '', await text(request));
+    const [status, body] = respond(
+      cluster,
+      request.method ?? '',
+      request.url ?? '',
+      await text(request),
+    );
     response.writeHead(status).end(typeof body === 'string' ? body : JSON.stringify(body));
   };
   const api = createServer(listener).listen(0, '127.0.0.1');
@@ -83,7 +91,10 @@ export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
       .replaceAll(recordedDataDirectory, directory)
       .replaceAll('/etc/systemd/system', join(directory, 'units'))
       .replaceAll('/var/run/docker.sock', join(directory, 'socket'))
-      .replace(/^main "\$@"$/mu, (main) => `PATH="${directory}/bin:$PATH"${overrides}${functions}\n${main}`);
+      .replace(
+        /^main "\$@"$/mu,
+        (main) => `PATH="${directory}/bin:$PATH"${overrides}${functions}\n${main}`,
+      );
     write('script.sh', script);
     const shell = $({ nothrow: true, quiet: true, input: '' });
     const { exitCode, stdout, stderr } = await shell`bash ${join(directory, 'script.sh')} ${args}`;
@@ -102,7 +113,9 @@ export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
     run: (name: string, ...args: readonly string[]) => execute(name, '', args),
     /** Runs one function of a script. */
     call: (name: string, functionName: string) =>
-      execute(name, `preflight() { require_restored_cluster; }; apply() { ${functionName}; }`, ['--apply']),
+      execute(name, `preflight() { require_restored_cluster; }; apply() { ${functionName}; }`, [
+        '--apply',
+      ]),
   };
 }
 

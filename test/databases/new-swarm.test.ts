@@ -26,7 +26,11 @@ test('recreates the network and the services of returned hosts, and keeps a stop
   cluster.tasks = [{ type: 'stop_instance', status: 'completed', instance_id: 'db1-n2-9ptayhma' }];
   expectExit(await restore(), 0);
   expect(cluster.bodies).toMatchObject([
-    { Name: 'db1-database', Driver: 'overlay', IPAM: { Config: [{ Subnet: '10.128.150.192/26' }] } },
+    {
+      Name: 'db1-database',
+      Driver: 'overlay',
+      IPAM: { Config: [{ Subnet: '10.128.150.192/26' }] },
+    },
     service('postgres-db1-n1-689qacsi', 'host-1', 1),
     service('postgres-db1-n2-9ptayhma', 'host-2', 0),
     service('db1-rest-9ptayhma', 'host-2', 1),
@@ -38,7 +42,10 @@ test('only moves existing services to their new nodes', async () => {
   Object.assign(cluster.docker, {
     'network ls': 'db1-database',
     'service ls': 'postgres-db1-n1-689qacsi\npostgres-db1-n2-9ptayhma\ndb1-rest-9ptayhma',
-    'service inspect': JSON.stringify(readRecording('swarm-services')).replace('7e0p40gmzmoe5lk4lo6io8m9r', 'new-host-1'),
+    'service inspect': JSON.stringify(readRecording('swarm-services')).replace(
+      '7e0p40gmzmoe5lk4lo6io8m9r',
+      'new-host-1',
+    ),
   });
   expectExit(await restore(), 0);
   expect(cluster.changes).toEqual([]);
@@ -50,5 +57,9 @@ test('only moves existing services to their new nodes', async () => {
 test('a service that Docker rejects does not hold up the others', async () => {
   const { cluster, restore } = await startNewSwarm();
   cluster.overrides.set('POST /services/create', [404, { message: 'network proxy not found' }]);
-  expectExit(await restore(), 0, /could not recreate service db1-rest-9ptayhma.*network proxy not found/u);
+  expectExit(
+    await restore(),
+    0,
+    /could not recreate service db1-rest-9ptayhma.*network proxy not found/u,
+  );
 });

@@ -8,7 +8,10 @@ import { storedSpec } from './specs.ts';
 const update = 'POST /v1/databases/db1?force_update=true';
 
 /** host-2 has been removed and has joined again. n3 has more of n2 than n1 has. */
-async function replaceHost2(database = readRecording('with-service'), progressOfN3: Record<string, number> = { n2: 2 }) {
+async function replaceHost2(
+  database = readRecording('with-service'),
+  progressOfN3: Record<string, number> = { n2: 2 },
+) {
   const host = await startHost();
   const { cluster } = host;
   const { hosts, members } = cluster;
@@ -26,12 +29,24 @@ async function replaceHost2(database = readRecording('with-service'), progressOf
 
 test('adds the node and its service to the current spec, from the most complete survivor', async () => {
   const { cluster, reAdd } = await replaceHost2();
-  Object.assign(cluster.database.spec, { postgresql_conf: { work_mem: '16MB' }, restore_config: {} });
+  Object.assign(cluster.database.spec, {
+    postgresql_conf: { work_mem: '16MB' },
+    restore_config: {},
+  });
   expectExit(await reAdd(), 78, 'pause writes to db1', '--writes-paused');
-  expectExit(await reAdd('--writes-paused'), 0, 'node n2, copied from n3; service rest', /db1 +ok/u);
+  expectExit(
+    await reAdd('--writes-paused'),
+    0,
+    'node n2, copied from n3; service rest',
+    /db1 +ok/u,
+  );
   expect(cluster.bodies[0]?.spec).toMatchObject({
     postgresql_conf: { work_mem: '16MB' },
-    nodes: [{ name: 'n1' }, { name: 'n3' }, { name: 'n2', host_ids: ['host-2'], source_node: 'n3' }],
+    nodes: [
+      { name: 'n1' },
+      { name: 'n3' },
+      { name: 'n2', host_ids: ['host-2'], source_node: 'n3' },
+    ],
     services: [{ service_id: 'rest', host_ids: ['host-2'] }],
   });
   expect(cluster.bodies[0]?.spec).not.toHaveProperty('restore_config');
@@ -48,7 +63,9 @@ test("restores the node's secrets and its place among a service's targets", asyn
   expectExit(await reAdd('--writes-paused'), 0);
   expect(cluster.bodies[0]?.spec).toMatchObject({
     nodes: [{}, {}, backup],
-    services: [{ host_ids: ['host-1', 'host-2'], database_connection: { target_nodes: ['n1', 'n2'] } }],
+    services: [
+      { host_ids: ['host-1', 'host-2'], database_connection: { target_nodes: ['n1', 'n2'] } },
+    ],
   });
 });
 
@@ -64,7 +81,11 @@ test('never guesses the source node', async () => {
   expectExit(await reAdd('--writes-paused'), 78, '--source-node NODE: n1 or n3');
   expectExit(await reAdd('--writes-paused', '--source-node', 'n2'), 78, 'could not choose');
   expectExit(await reAdd('--database', 'db'), 64, 'there is no database db');
-  expectExit(await run('re-add-host-2', '--writes-paused', '--database', 'db1', '--source-node', 'n1'), 3, 'copied from n1');
+  expectExit(
+    await run('re-add-host-2', '--writes-paused', '--database', 'db1', '--source-node', 'n1'),
+    3,
+    'copied from n1',
+  );
 });
 
 test('a retry sends the same nodes and reports that the copy may be incomplete', async () => {
@@ -78,7 +99,11 @@ test('a retry sends the same nodes and reports that the copy may be incomplete',
 
 test('refreshes Patroni for a member that joined after the last update', async () => {
   const { run, call } = await replaceHost2();
-  expectExit(await call('verify', 'verify_databases'), 0, 'Patroni does not know etcd member host-3');
+  expectExit(
+    await call('verify', 'verify_databases'),
+    0,
+    'Patroni does not know etcd member host-3',
+  );
   expectExit(await run('re-add-host-3', '--apply'), 0, 'Update the etcd members');
   expectExit(await run('re-add-host-3'), 0, 'Already done');
 });
@@ -102,6 +127,10 @@ test('rebuilds the node of the recovery host only if its data is gone', async ()
   expectExit(await run('re-add-host-1'), 0, 'Already done');
   loseInstanceData();
   expectExit(await run('re-add-host-1', '--apply'), 78, '--writes-paused');
-  expectExit(await run('re-add-host-1', '--apply', '--writes-paused'), 0, 'node n1, copied from n2');
+  expectExit(
+    await run('re-add-host-1', '--apply', '--writes-paused'),
+    0,
+    'node n1, copied from n2',
+  );
   expect(cluster.changes).toEqual(['POST /v1/databases/db1?remove_host=host-1', update]);
 });

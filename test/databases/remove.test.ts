@@ -45,7 +45,9 @@ test('updates the database with everything that GET hides, then removes the host
       },
     ],
   });
-  expect(JSON.stringify(cluster.bodies[0])).not.toMatch(/"postgres_version"|"id":""|init_token|host-2/u);
+  expect(JSON.stringify(cluster.bodies[0])).not.toMatch(
+    /"postgres_version"|"id":""|init_token|host-2/u,
+  );
   expect(cluster.members).toHaveLength(2);
   expect(JSON.parse(read('plan-recovery/run/specs/db1')).spec).toEqual(shownSpec);
   expect(read('plan-recovery/log')).not.toMatch(/secret-\d/u);
@@ -65,25 +67,34 @@ test.each([
   [200, 78, 'host-2 is running'],
   [409, 3, 'Preflight checks passed'],
   [500, 75, 'host-2 is still listening'],
-])('if the host itself answers %i, the dry run exits with %i', async (httpStatus, status, message) => {
-  const { cluster, run, port } = await loseHost2();
-  const server = createServer((_, response) => response.writeHead(httpStatus).end()).listen(port, '127.0.0.2');
-  onTestFinished(() => void server.close());
-  expectExit(await run('remove-host-2'), status, message);
-  expect(cluster.changes).toEqual([]);
-});
+])(
+  'if the host itself answers %i, the dry run exits with %i',
+  async (httpStatus, status, message) => {
+    const { cluster, run, port } = await loseHost2();
+    const server = createServer((_, response) => response.writeHead(httpStatus).end()).listen(
+      port,
+      '127.0.0.2',
+    );
+    onTestFinished(() => void server.close());
+    expectExit(await run('remove-host-2'), status, message);
+    expect(cluster.changes).toEqual([]);
+  },
+);
 
 test('refuses a host that still reports to the cluster', async () => {
   const { run } = await startHost();
   expectExit(await run('remove-host-2', '--apply'), 75, 'that host-2 is down: up');
 });
 
-test.each(['/v1/databases', '/v1/databases/db1'])('an error from %s never means no databases', async (path) => {
-  const { cluster, remove } = await loseHost2();
-  cluster.overrides.set(`GET ${path}`, [500, {}]);
-  expectExit(await remove(), 75, 'could not');
-  expect(cluster.changes).toEqual([]);
-});
+test.each(['/v1/databases', '/v1/databases/db1'])(
+  'an error from %s never means no databases',
+  async (path) => {
+    const { cluster, remove } = await loseHost2();
+    cluster.overrides.set(`GET ${path}`, [500, {}]);
+    expectExit(await remove(), 75, 'could not');
+    expect(cluster.changes).toEqual([]);
+  },
+);
 
 test('two lost hosts leave in one update', async () => {
   const { cluster, remove } = await loseHost2();

@@ -28,7 +28,11 @@ test('without Spock or without databases, nothing is waited for', async () => {
 test('a subscription that is down in one of four samples is broken', async () => {
   const { cluster, verify } = await startWith('healthy-with-replicas');
   cluster.samples = [...Array(3).fill(cluster.database), readRecording('broken-subscription')];
-  expectExit(await verify(), 75, /db2 +BROKEN +2\/2 +2\/2 +1\/2 +replication from n2 to n1 is down/u);
+  expectExit(
+    await verify(),
+    75,
+    /db2 +BROKEN +2\/2 +2\/2 +1\/2 +replication from n2 to n1 is down/u,
+  );
 });
 
 test('a subscription that was down passes after twelve good samples', async () => {
@@ -40,9 +44,18 @@ test('a subscription that was down passes after twelve good samples', async () =
 
 test.each<[string, (database: Database) => unknown]>([
   ['from n3 to n1 is missing', ({ instances }) => instances[0]?.spock?.subscriptions?.pop()],
-  ['n1 has 0 primaries', ({ instances }) => Object.assign(instances[0]?.postgres ?? {}, { role: 'replica' })],
-  ['service rest is failed', (database) => Object.assign(database.service_instances?.[0] ?? {}, { state: 'failed' })],
-  ['db1-n3-ant97dj4 is unknown', (database) => Object.assign(database, readRecording('two-hosts-off'))],
+  [
+    'n1 has 0 primaries',
+    ({ instances }) => Object.assign(instances[0]?.postgres ?? {}, { role: 'replica' }),
+  ],
+  [
+    'service rest is failed',
+    (database) => Object.assign(database.service_instances?.[0] ?? {}, { state: 'failed' }),
+  ],
+  [
+    'db1-n3-ant97dj4 is unknown',
+    (database) => Object.assign(database, readRecording('two-hosts-off')),
+  ],
 ])('reports: %s', async (problem, damage) => {
   const { cluster, verify } = await startWith('with-service');
   damage(cluster.database);
@@ -64,7 +77,12 @@ test('a stopped instance passes only while the last word in its task history is 
   cluster.tasks = readRecording<{ tasks: unknown[] }>('stopped-replica-tasks').tasks;
   cluster.database.state = 'degraded'; // As Control Plane 0.11 reports it.
   expectExit(await verify(), 0, /db2 +ok +1\/1 +0\/1 .* was stopped on purpose/u);
-  cluster.tasks.unshift({ task_id: 'f', type: 'start_instance', status: 'completed', instance_id: 'db2-n1-ant97dj4' });
+  cluster.tasks.unshift({
+    task_id: 'f',
+    type: 'start_instance',
+    status: 'completed',
+    instance_id: 'db2-n1-ant97dj4',
+  });
   expectExit(await verify(), 75, 'db2-n1-ant97dj4 is stopped');
 });
 

@@ -29,9 +29,11 @@ query_instance() {
   local -a psql_command
   resources=$(get_database_resources "${database}") || return
   connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
-    | "host=\(.PeerHost) port=\(.PeerPort) sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
+    | "host=\(.PeerHost) port=\(.PeerPort) "
+      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
     <<<"${resources}") || return
-  psql_command=(env "PGDATABASE=${database_name}" psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  psql_command=(env "PGDATABASE=${database_name}"
+    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
   containers=$(docker ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
   if [[ -n "${containers}" ]]; then

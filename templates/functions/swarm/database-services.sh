@@ -50,7 +50,8 @@ restore_database() {
 # its subnet, which pg_hba.conf depends on. A service gets its host's new node id and the network's name.
 build_swarm_requests() {
   local nodes="$1" networks="$2" services="$3" stopped="$4"
-  jq -r --argjson nodes "${nodes}" --arg networks "${networks}" --arg services "${services}" --arg stopped "${stopped}" '
+  jq -r --argjson nodes "${nodes}" --arg networks "${networks}" --arg services "${services}" \
+    --arg stopped "${stopped}" '
     def listed($lines): IN($lines / "\n" | .[]);
 
     [.["swarm.network"][]? | select(.network_id != "")] as $stored

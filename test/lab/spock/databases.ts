@@ -1,8 +1,8 @@
 // Creates and deletes Spock databases through the Control Plane, and connects to their nodes.
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { ask, type Cluster, hostOf, mustAnswer } from '../cluster.ts';
 import { outside, until } from '../machines.ts';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 export type DatabaseNode = {
   readonly name: string;
@@ -42,7 +42,12 @@ export async function runTask(
   const { task } = response as { readonly task: { readonly task_id: string } };
   await until(`${method} ${path}`, 1200, async () => {
     await sleep(2000);
-    const answer = await ask(cluster, host, 'GET', `/v1/databases/${databaseId}/tasks/${task.task_id}`);
+    const answer = await ask(
+      cluster,
+      host,
+      'GET',
+      `/v1/databases/${databaseId}/tasks/${task.task_id}`,
+    );
     const status = (answer.body as { readonly status?: string } | null)?.status;
     if (status === 'failed') throw new Error(`${method} ${path}: ${answer.text}`);
     return status === 'completed' || (method === 'DELETE' && answer.status === 404) || null;

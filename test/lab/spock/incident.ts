@@ -30,13 +30,19 @@ export async function startIncident(site: Site, name: string) {
   );
   const commands: { readonly host: string; readonly at: number }[] = [];
   let pausedAt: number | undefined;
-  await until('20 commits on every node', 180, async () => nodes.every(({ writer }) => writer.commits.length >= 20) || null);
+  await until(
+    '20 commits on every node',
+    180,
+    async () => nodes.every(({ writer }) => writer.commits.length >= 20) || null,
+  );
 
   /** Runs a command in the bundle's directory on a host, and returns its output. */
   async function type(host: string, command: string, expectedStatus = 0): Promise<string> {
     commands.push({ host, at: Date.now() });
     const argv = ['bash', '-ec', `cd /root/recovery/host-1; exec 2>&1; ${command}`];
-    const { status, stdout, seconds } = await attempt(hostOf(cluster, host).machine, argv, { timeout: 1800 });
+    const { status, stdout, seconds } = await attempt(hostOf(cluster, host).machine, argv, {
+      timeout: 1800,
+    });
     const summary = `${host}# ${command} (status ${status}, ${seconds.toFixed(0)} s)`;
     stage.note(summary);
     await appendFile(transcript, `${summary}\n${stdout}\n`);
@@ -53,7 +59,9 @@ export async function startIncident(site: Site, name: string) {
   async function measure() {
     await pauseWrites();
     const insert = 'INSERT INTO writes VALUES (gen_random_uuid()) RETURNING id';
-    const probes = await Promise.all(nodes.map(async ({ id, node }) => ({ id, rows: await query(cluster, node, insert) })));
+    const probes = await Promise.all(
+      nodes.map(async ({ id, node }) => ({ id, rows: await query(cluster, node, insert) })),
+    );
     await sleep(10_000);
     const results = [];
     for (const { id, node, writer } of nodes) {
@@ -62,7 +70,9 @@ export async function startIncident(site: Site, name: string) {
       if (probes.some((probe) => probe.id === id && probe.rows.some((row) => !stored.has(row)))) {
         throw new Error(`${label} does not receive new rows`);
       }
-      const acknowledged = nodes.filter((peer) => peer.id === id).flatMap((peer) => peer.writer.commits);
+      const acknowledged = nodes
+        .filter((peer) => peer.id === id)
+        .flatMap((peer) => peer.writer.commits);
       const missing = acknowledged.filter((commit) => !stored.has(commit.id)).length;
       const outages = describeOutages(writer.commits, commands[0]?.at ?? 0, pausedAt ?? 0);
       const text = `${name}: ${label} is missing ${missing} of ${acknowledged.length} acknowledged rows; unwritable ${outages}`;
@@ -80,7 +90,9 @@ function describeOutages(commits: readonly Commit[], firstCommand: number, end: 
   const times = [...commits.map(({ at }) => at), end].map((at) => (at - firstCommand) / 1000);
   const outages = times.flatMap((to, index) => {
     const from = times[index - 1] ?? to;
-    return to - from > 3 ? [`${(to - from).toFixed(1)} s (${from.toFixed(1)} to ${to.toFixed(1)})`] : [];
+    return to - from > 3
+      ? [`${(to - from).toFixed(1)} s (${from.toFixed(1)} to ${to.toFixed(1)})`]
+      : [];
   });
   return outages.join(', ') || '0 s';
 }

@@ -10,7 +10,10 @@ import { startIncident } from './incident.ts';
 import { type Situation, situations } from './situations.ts';
 
 const databases: readonly Database[] = [
-  { id: 'db1', nodes: [1, 2, 3].map((n) => ({ name: `n${n}`, port: 5432, host_ids: [`host-${n}`] })) },
+  {
+    id: 'db1',
+    nodes: [1, 2, 3].map((n) => ({ name: `n${n}`, port: 5432, host_ids: [`host-${n}`] })),
+  },
   { id: 'db2', nodes: [{ name: 'n1', port: 5433, host_ids: ['host-1', 'host-3'] }] },
 ];
 

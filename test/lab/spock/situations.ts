@@ -72,9 +72,16 @@ async function backupIsOlder(incident: Incident): Promise<void> {
   const backup = await takeBackup(incident);
   await runTask(cluster, 'deleted', 'DELETE', '/v1/databases/deleted');
   await createDatabase(cluster, created);
-  const rows = await query(cluster, node, 'INSERT INTO writes VALUES (gen_random_uuid()) RETURNING id');
+  const rows = await query(
+    cluster,
+    node,
+    'INSERT INTO writes VALUES (gen_random_uuid()) RETURNING id',
+  );
   await loseQuorum(incident, twoOfThree);
-  assert.match(await type('host-1', `${restore} --from ${backup}`), /database created was created after/u);
+  assert.match(
+    await type('host-1', `${restore} --from ${backup}`),
+    /database created was created after/u,
+  );
   await bringBack(incident, twoOfThree);
 
   // The operator pastes both remedies from the report.
@@ -113,7 +120,10 @@ async function loseQuorum({ stage, cluster }: Incident, hosts: readonly string[]
   await sleep(60_000);
 }
 
-async function bringBack({ stage, cluster, type }: Incident, hosts: readonly string[]): Promise<void> {
+async function bringBack(
+  { stage, cluster, type }: Incident,
+  hosts: readonly string[],
+): Promise<void> {
   for (const host of hosts) {
     await handOverToken(cluster, 'host-1', host, 'manager');
     await returnHosts(stage, cluster, [host]);
@@ -124,14 +134,30 @@ async function bringBack({ stage, cluster, type }: Incident, hosts: readonly str
 /** Returns the path of a new backup on host-1. */
 async function takeBackup({ cluster, bundle }: Incident): Promise<string> {
   const { machine, dataDirectory } = hostOf(cluster, 'host-1');
-  await run(machine, ['bash', `/root/recovery/host-1/${scriptOf(bundle, 'snapshot', 'host-1').path}`, '--apply']);
-  const { stdout } = await run(machine, ['sed', '-n', 's/^file //p', `${dataDirectory}/plan-recovery/backup`]);
+  await run(machine, [
+    'bash',
+    `/root/recovery/host-1/${scriptOf(bundle, 'snapshot', 'host-1').path}`,
+    '--apply',
+  ]);
+  const { stdout } = await run(machine, [
+    'sed',
+    '-n',
+    's/^file //p',
+    `${dataDirectory}/plan-recovery/backup`,
+  ]);
   return stdout.trim();
 }
 
-async function reAdd({ cluster, type, pauseWrites }: Incident, host: string, options: string): Promise<void> {
+async function reAdd(
+  { cluster, type, pauseWrites }: Incident,
+  host: string,
+  options: string,
+): Promise<void> {
   await pauseWrites();
-  const output = await type('host-1', `bash if-needed/re-add-${host}-on-host-1.sh --apply --writes-paused ${options}`);
+  const output = await type(
+    'host-1',
+    `bash if-needed/re-add-${host}-on-host-1.sh --apply --writes-paused ${options}`,
+  );
   assert.doesNotMatch(output, /could not/u);
   for (const { machine, dataDirectory } of cluster.hosts) {
     const count = `grep -hc ':2379$' ${dataDirectory}/instances/*/configs/patroni.yaml | sort -u`;

@@ -12,7 +12,12 @@ export type Writer = { readonly commits: readonly Commit[]; readonly stop: () =>
 
 export function startWriter(cluster: Cluster, node: DatabaseNode): Writer {
   const commits: Commit[] = [];
-  const argv = ['--target', String(cluster.network.pid), '--net', ...buildPsqlCommand(cluster, node)];
+  const argv = [
+    '--target',
+    String(cluster.network.pid),
+    '--net',
+    ...buildPsqlCommand(cluster, node),
+  ];
   const env = { PATH: process.env.PATH, ...clientEnvironment };
   let running = true;
   let disconnect = (): unknown => undefined;
