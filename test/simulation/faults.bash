@@ -1,17 +1,15 @@
 # shellcheck shell=bash
 # The simulation's faults. Each runs inside a script, just before one of its changes.
 
-# inject KIND TARGET SECONDS. WORLD/injected lists the faults that took effect.
+# inject KIND TARGET SECONDS strikes the target or, if that is impossible, another host.
+# WORLD/injected lists the faults that took effect.
 inject() {
   local kind="$1" target="$2" seconds="$3"
-  if [[ "${kind}" =~ ^(kill|pause|undo|power-cut)$ ]]; then target="${WORLD_HOST}"; fi
+  for target in "${target}" "${HOSTS[@]}" ''; do
+    [[ -n "${target}" ]] || return 0
+    if can_strike "${kind}" "${target}"; then break; fi
+  done
   if [[ "${kind}" == reboot && "${target}" == "${WORLD_HOST}" ]]; then kind=power-cut; fi
-  case "${kind}" in
-    reboot) is "host/${target}/power" on || return 0 ;;
-    stall) runs_etcd "${target}" || return 0 ;;
-    return) may_return "${target}" || return 0 ;;
-    *) ;;
-  esac
   printf '%s %s before: %s\n' "${kind}" "${target}" "$(<"${WORLD}/interrupted-call")" >>"${WORLD}/injected"
   case "${kind}" in
     reboot) rebooted "${target}" ;;
@@ -22,6 +20,16 @@ inject() {
       write_to_clusters
       ;;
     *) kill_script ;;
+  esac
+}
+
+can_strike() {
+  local kind="$1" host="$2"
+  case "${kind}" in
+    reboot) is "host/${host}/power" on ;;
+    stall) runs_etcd "${host}" ;;
+    return) may_return "${host}" ;;
+    *) [[ "${host}" == "${WORLD_HOST}" ]] ;;
   esac
 }
 

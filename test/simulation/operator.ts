@@ -86,8 +86,8 @@ function goTo(situation: Situation, host: string): Command {
 const handOvers: readonly (readonly [RegExp, Reaction])[] = [
   [/^The recovery is finished/u, () => 'finished'],
   [
-    /and run: bash recover\.sh --gone (\S+)$/u,
-    (situation, host) => [removeHosts(situation, [host]), situation.command],
+    /Log in to (\S+) .* --gone (\S+)$/u,
+    (situation, host, gone) => [{ ...removeHosts(situation, [gone]), host }, situation.command],
   ],
   [
     /Log in to (\S+) .* --join (\S+)$/u,
@@ -125,6 +125,14 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
       ...(undo ? [{ ...command, script: undo, flags: {} }] : []),
       { ...recoverOn(host), flags: { '--recovery-host': host } },
     ],
+  ],
+  [/Fix: run this command on (\S+)/u, ({ command }, host) => [{ ...command, host }]],
+  [
+    /ERROR: (\S+) .*\nFix: .*To remove it anyway, stop its Control Plane/u,
+    (situation, host) => {
+      powerOff(host);
+      return again(situation);
+    },
   ],
   [/quorum is not lost/u, () => 'quorum returned'],
   [/Fix: keep that cluster and roll back here with (\S+),/u, runFirst],
