@@ -72,6 +72,7 @@ lose_quorum() {
   ctl put /last "$(printf 'last%.0s' {1..500})" >/dev/null
   kill_members 1
   MEMBER=2 retry ctl put /missed x
+  sleep 2 # etcd commits its database in batches
   kill_members 2 3
   cp -- "${work}/old.db" "${data}/etcd/member/snap/db"
 }

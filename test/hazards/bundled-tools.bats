@@ -76,9 +76,8 @@ setup() {
 @test "timers keep using the bundled tools after the bundle is deleted" {
   rm -rf -- "${WORLD:?}"
   GENERATED="${WORLD_SUITE}/bundles" WORLD_INTACT=yes build_world "${three}"
-  mkdir -p "${GENERATED}" "${BATS_TEST_TMPDIR}/"{systemd,lib} "${WORLD}/disk/host-1/etc/systemd/system"
+  mkdir -p "${GENERATED}" "${WORLD}/run/host-1/systemd/system"
   cp -a -- "${BATS_FILE_TMPDIR}/bundles/${three}" "${GENERATED}/"
-  printf '%s\n' "${BATS_TEST_TMPDIR}/systemd /run/systemd/system" "${BATS_TEST_TMPDIR}/lib /usr/local/lib" >"${WORLD}/mounts"
   applied "${three}/before/install-timer-on-host-1.sh"
   rm -rf -- "${GENERATED:?}"
   run on_machine host-1 /usr/local/lib/plan-acme-host-1/before/snapshot-on-host-1.sh --apply --verbose

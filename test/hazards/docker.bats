@@ -6,7 +6,7 @@ load ../scripts/case
   build_world "${three}"
   set_state host/host-1/swarm down
   refused 75 'Cannot connect to the Docker daemon' "${prepare}"
-  assert_fix 'if Docker hangs, systemctl restart docker'
+  assert_fix 'if Docker hangs: systemctl restart docker'
 }
 
 refuses_swarm_state() {

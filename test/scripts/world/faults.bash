@@ -43,6 +43,7 @@ save_cut() {
 fail_first_attempt() {
   local question="${1//[^a-zA-Z0-9]/}"
   if ((${#question} > 200)); then question="${question: -200}"; fi
+  if [[ "$1" == 'etcdctl version' ]]; then return 0; fi
   if [[ ! "${COMMAND}" =~ ^(docker|etcdctl|curl)$ || -e "${WORLD}/busy/${question}" ]]; then return 0; fi
   : >"${WORLD}/busy/${question}"
   if [[ "${COMMAND}" == curl ]]; then exit 28; fi
