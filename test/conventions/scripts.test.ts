@@ -94,9 +94,10 @@ test('predicates and probes report a result, and never exit', () => {
   expect(commandsMatching(/^(is|has|probe)_\w+: (die|exit|require_\w+)\b/u)).toEqual([]);
 });
 
-test('a line has at most 120 columns, not counting string literals', () => {
+test('a line has at most 120 columns, not counting messages and inventory values', () => {
+  const omitText = (quoted: string) => (/^'| /u.test(quoted) ? "''" : quoted);
   const long = unique(texts.flatMap((text) => text.split('\n'))).filter(
-    (line) => !line.startsWith('#') && line.replace(/'[^']*'/gu, "''").length > 120,
+    (line) => !line.startsWith('#') && line.replace(/'[^']*'|"[^"]*"/gu, omitText).length > 120,
   );
   expect(long).toEqual([]);
 });

@@ -61,7 +61,8 @@ check_other_leader() {
 }
 
 check_silent_survivor() {
-  switch_off eu-2
+  stop_container eu-2
+  in_world mark_node eu-2 down
   refused 75 'eu-2 was running in phase 1 and is silent now' "$1"
 }
 

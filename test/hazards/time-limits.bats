@@ -23,7 +23,8 @@ load ../scripts/case
 
 @test "the temporary etcd may take minutes to open a large database" {
   world_before "${rewrite}"
-  truncate -s 8G "$(here etcd/member/snap/db)"
+  uninstall du
+  install /dev/stdin "${WORLD}/bin/du" <<<$'#!/bin/sh\necho 8192' # MiB
   fault 'etcdctl *get plan-recovery' hang '' 15
   applied "${rewrite}"
 }

@@ -29,7 +29,7 @@ load case
   refused 75 'host-2 is already a voting member' "${join}"
   fault 'etcdctl *member list' hang
   fault 'curl */members' hang
-  refused 75 'members' "${join}"
+  refused 75 'could not tell whether host-2 is already a voting member' "${join}"
 }
 
 @test "a client host that is down is named, and is no longer waited for once it has been removed" {

@@ -80,7 +80,7 @@ salvage_fails() {
 
 @test "phase 1 refuses while the temporary etcd's port is taken" {
   build_world "${three}"
-  fault 'connect * 127.0.0.1 32379' answer ''
+  fault 'connect * 127.0.0.1 32379' fail '0 connected'
   refused 75 'the temporary etcd needs 127.0.0.1:32379' "${prepare}"
 }
 

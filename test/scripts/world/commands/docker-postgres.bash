@@ -3,7 +3,8 @@
 # Postgres service, postgres-HOST, and database-service/HOST holds the node to which it is bound.
 
 respond_for_postgres() {
-  local host
+  local host node
+  local -a pins=()
   case "$1 $2" in
     'ps '*)
       load cluster
@@ -17,8 +18,17 @@ respond_for_postgres() {
       done
       ;;
     'service inspect')
-      jq -n -L "${WORLD_HOME}/model" 'include "database"; [inputs | .id as $id | .instances[] | {Spec: service_spec($id)}
-        | select(IN(.Spec.Name; $ARGS.positional[]))]' /dev/null "${STATE_DIR}"/database/*.json --args "${@:3}"
+      for host in "${@:3}"; do
+        take node "database-service/${host#postgres-}"
+        pins+=(--arg "${host}" "node.id==${node}")
+      done
+      jq -n -L "${WORLD_HOME}/model" "${pins[@]}" 'include "database"; [inputs | .id as $id | .instances[] | service_spec($id)
+        | {Spec: (.TaskTemplate.Placement.Constraints[0] = ($ARGS.named[.Name] // empty))}]' \
+        /dev/null "${STATE_DIR}"/database/*.json
+      ;;
+    'service update')
+      [[ "$*" =~ --constraint-add\ node.id==([^ ]+)\ postgres-(.*)$ ]] || unsupported "$*"
+      put "database-service/${BASH_REMATCH[2]}" "${BASH_REMATCH[1]}"
       ;;
     'service create') run_psql "$@" >"${STATE_DIR}/query-output" ;;
     'service ps') printf 'Complete 1 second ago\n' ;;
