@@ -53,8 +53,8 @@ clean_up() {
   trap - ERR
   set +e
   if ((status == 70)); then status=1; fi # see `die`
-  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   for pid in $(jobs -p); do kill "${pid}"; done
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   log "exit status ${status}"
   rm -rf -- "${SCRATCH:?}"
   exit "${status}"
