@@ -7,7 +7,7 @@ require_postgres_packages() {
   fi
   if ! has_usable_postgres "${packages}"; then
     die 69 'pgEdge Postgres and Spock are not installed, so the Control Plane would exit' \
-      'install the same pgedge-* packages as on the other hosts (Postgres, Spock, Patroni, pgBackRest), then run this script again'
+      'install the same pgedge-* packages as on the other hosts, then run this script again'
   fi
 }
 
@@ -15,7 +15,8 @@ require_postgres_packages() {
 get_installed_packages() {
   if grep -Eq '^ID(_LIKE)?=.*debian' /etc/os-release; then
     # shellcheck disable=SC2016  # fields of dpkg-query
-    with_timeout 30 dpkg-query --show --showformat '${db:Status-Status} ${Package} ${Version}\n' | sed -n 's/^installed //p'
+    with_timeout 30 dpkg-query --show --showformat '${db:Status-Status} ${Package} ${Version}\n' \
+      | sed -n 's/^installed //p'
   else
     with_timeout 30 rpm --query --all --queryformat '%{NAME} %{VERSION}\n'
   fi

@@ -71,14 +71,18 @@ console.log(`Control Plane: ${process.env.PLAN_LAB_CONTROL_PLANE ?? 'stand-in'}`
 await mkdir(transcripts, { recursive: true });
 await sweep();
 const state = await openState('systemd');
+let interrupted: Promise<void> | undefined;
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
-  process.on(signal, () => void cleanUp(state).finally(() => process.exit(130)));
+  process.on(signal, () => {
+    interrupted ??= cleanUp(state).finally(() => process.exit(130));
+  });
 }
 let failed = 0;
 for (const scenario of selected) {
   try {
     await runScenario(scenario, state, binary);
   } catch (error) {
+    await interrupted;
     failed += 1;
     console.log(`FAILED ${scenario.name}: ${error instanceof Error ? error.stack : error}`);
     await saveJournals(scenario, state);
