@@ -43,7 +43,7 @@ remove_partial_backup() {
 # Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
 # does not: an incomplete backup is better than none.
 create_backup() {
-  local trailer_check
+  local trailer_check flushing
   STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
   EXIT_HOOKS+=(remove_partial_backup)
   remove_partial_backup
@@ -57,8 +57,13 @@ create_backup() {
   has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
   trailer_check="$!"
   write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
-  write_archive "${SCRATCH}/contents" "${STAGING_DIR}/archive.tar"
+  run_tar --create "${SCRATCH}/contents"
+  sync -- "${STAGING_DIR}/archive.tar" &
+  flushing="$!"
+  run_tar --compare "${SCRATCH}/contents" || reject_new_backup 'the archive differs from the files that were put in it'
   wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
+  run rm -- "${STAGING_DIR}/snapshot.db"
+  wait "${flushing}" || reject_new_backup 'it could not be flushed to disk'
 
   BACKUP_FILE=$(get_next_archive_path)
   run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
@@ -141,21 +146,16 @@ write_manifest() {
   (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
 }
 
-# Writes the archive, and compares it with its sources while it is being flushed to disk.
-write_archive() {
-  local directory="$1" archive="$2"
-  local listing flushing
-  local -a names arguments
-  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json")
+# Creates the staged archive from a directory and the staged snapshot, or compares it with them.
+run_tar() {
+  local operation="$1" directory="$2"
+  local listing
+  local -a names
+  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
   mapfile -t names <<<"${listing}"
   # The ustar format cannot hold a file of 8 GiB.
-  arguments=(--format gnu --blocking-factor 160 --no-unquote --file "${archive}"
-    -C "${directory}" manifest.json manifest.sha256 "${names[@]}" -C "${STAGING_DIR}" snapshot.db)
-  run tar --create "${arguments[@]}"
-  sync -- "${archive}" &
-  flushing="$!"
-  run tar --compare "${arguments[@]}" || reject_new_backup 'the archive differs from the files that were put in it'
-  wait "${flushing}" || reject_new_backup 'it could not be flushed to disk'
+  run tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${STAGING_DIR}/archive.tar" \
+    -C "${directory}" manifest.json manifest.sha256 "${names[@]}" -C "${STAGING_DIR}" snapshot.db
 }
 
 get_next_archive_path() {

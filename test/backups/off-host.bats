@@ -28,7 +28,9 @@ load case
   mount_at "${WORK}/remote" -t tmpfs -o ro remote
   back_up 1 'Read-only file system'
   assert [ -f "$(newest)" ]
-  expect 1 'no off-host copy' before/watch.sh
+  run bash "${WORK}/encrypted/before/watch.sh"
+  assert_failure
+  assert_output --partial 'no off-host copy'
   mount -o remount,rw "${WORK}/remote"
   back_up
   run bash "${WORK}/encrypted/before/watch.sh"

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# shellcheck disable=SC2016,SC2154  # jq variables; isolate.sh sets WORK
+# shellcheck disable=SC2016,SC2119,SC2154,SC2312  # jq variables; isolate.sh sets WORK
 
 setup_suite() {
   # shellcheck source=test/backups/host.bash

@@ -7,9 +7,7 @@ place='/usr/local/lib/plan-acme-host-1'
 
 setup() {
   WORLD_INTACT=yes build_world "${three}"
-  # The machine has a systemd, and a /usr/local/lib of its own.
-  mkdir -p "${BATS_TEST_TMPDIR}/"{systemd,lib} "${WORLD}/disk/host-1/etc/systemd/system"
-  printf '%s\n' "${BATS_TEST_TMPDIR}/systemd /run/systemd/system" "${BATS_TEST_TMPDIR}/lib /usr/local/lib" >"${WORLD}/mounts"
+  mkdir -p "${WORLD}/run/host-1/systemd/system" "${WORLD}/disk/host-1/etc/systemd/system"
 }
 
 units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\n' | sort; }
@@ -29,13 +27,13 @@ units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\
   applied "${install}"
   applied "${install}" --remove
   assert_equal "$(units)" ''
-  assert_equal "$(ls "${BATS_TEST_TMPDIR}/lib")" ''
+  assert_equal "$(ls "${WORLD}/disk/host-1/usr/local/lib")" ''
   assert_equal "$(find "$(here plan-recovery/snapshots)" -name '*.tar' | wc -l)" 3
   applied "${install}" --remove
 }
 
 @test "without systemd, it points to cron" {
-  sed -i 1d "${WORLD}/mounts"
+  rm -r "${WORLD}/run/host-1/systemd"
   refused 69 'this machine does not run systemd' "${install}"
   assert_output --partial 'use the cron lines in RUNBOOK.md'
 }

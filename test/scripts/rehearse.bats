@@ -40,7 +40,7 @@ rehearse="${three}/before/rehearse-on-host-1.sh"
   for host in host-1 host-2 host-3; do
     set_state "host/${host}/power" on
     set_state "host/${host}/cp" intact
-    set_state "host/${host}/container" "container-${host}"
+    set_state "host/${host}/container" "c0ffee-${host}"
     set_state "service/control-plane_${host}/scale" 1
   done
   applied "${save}"
