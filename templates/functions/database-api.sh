@@ -1,9 +1,11 @@
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
 
-# Prints the id of every database. Control Plane 0.6 omits an empty list.
-list_databases() {
-  api_get /v1/databases | jq -nr 'input.databases // [] | .[].id'
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
+get_databases() {
+  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
 }
+
+list_databases() { get_databases | jq -r '.[].id'; }
 
 get_database() {
   local database="$1"

@@ -22,6 +22,7 @@ plan_lost_instance_removals() {
       warn "skipping database ${database}: no other host has a running instance to copy from"
       continue
     fi
+    require_all_instances_lost "${database}" "${lost}"
     plan_removal "${database}" "${HOST}" 'run recover.sh --gone'
     REMOVALS+=("${database}")
   done
@@ -134,7 +135,8 @@ add_database_host() {
   directory=$(get_database_directory "${database}")
   voters=$(get_voters)
   # The Control Plane may not repeat the copy for a node that a failed update has already created.
-  if jq -e --arg host "${host}" '.state != "available" and any(.spec.nodes[]; .host_ids == [$host])' \
+  if jq -e --arg host "${host}" --arg released "${OPTIONS[--release]:-}" \
+    '(.state == "failed" or IN(.id; $released / "," | .[])) and any(.spec.nodes[]; .host_ids == [$host])' \
     "${directory}/database.json" >/dev/null && [[ ! -e "${directory}/removal.json" ]]; then
     add_repair_note "${database}" "an earlier attempt to add ${host} did not finish, so its copy may be incomplete"
   fi

@@ -60,10 +60,24 @@ plan_removals() {
     [[ -n "${hosts}" ]] || continue
     # If this host is a new machine, its own missing instances would make the update fail.
     lost=$(list_lost_instances "${database}")
+    [[ -z "${lost}" ]] || require_all_instances_lost "${database}" "${lost}"
     plan_removal "${database}" "${hosts}${lost:+,${HOST}}" 'add --also'
     REMOVALS+=("${database}")
   done
   require_equal_survivors "${REMOVALS[@]}"
+}
+
+# A host can only leave a database as a whole, which must not cost it an instance that still has its data.
+require_all_instances_lost() {
+  local database="$1" lost="$2"
+  local directory intact
+  directory=$(get_database_directory "${database}")
+  intact=$(jq -r --arg host "${HOST}" --arg lost "${lost}" \
+    '[.instances[]? | select(.host_id == $host).id] - $lost / "\n" | join(", ")' "${directory}/database.json")
+  if [[ -n "${intact}" ]]; then
+    die 78 "the data of ${lost} is missing on ${HOST}, but that of ${intact} is not" \
+      'mount the missing disk, then run this script again'
+  fi
 }
 
 # Writes removal.json, the request that takes the hosts out of a database. They must all leave in one

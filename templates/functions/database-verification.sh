@@ -4,8 +4,7 @@
 record_database_state() {
   local file="${RUN_DIR}/failed-before"
   [[ ! -e "${file}" ]] || return 0
-  api_get /v1/databases \
-    | jq -nr 'input.databases // [] | .[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
+  get_databases | jq -r '.[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
     || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   run mv -T -- "${file}.new" "${file}"
 }

@@ -118,6 +118,14 @@ test('a recovery host without its instance data leaves in the same update', asyn
   expect(cluster.changes).toEqual([`${update}&remove_host=host-1`, removal]);
 });
 
+test('a recovery host that still has one of its instances does not leave', async () => {
+  const { cluster, remove, run, loseInstanceData } = await loseHost2();
+  loseInstanceData();
+  Object.assign(cluster.database.instances[2] ?? {}, { host_id: 'host-1' });
+  expectExit(await remove(), 78, 'mount the missing disk');
+  expectExit(await run('re-add-host-1'), 78, 'mount the missing disk');
+});
+
 test('refuses to drop the last node', async () => {
   const { cluster, remove } = await loseHost2();
   cluster.database.spec.nodes = shownSpec.nodes.slice(1);

@@ -65,6 +65,7 @@ test.each<[string, (database: Database) => unknown]>([
 test.each([
   ['/v1/databases', 500, { name: 'server_error' }],
   ['/v1/databases', 200, ''],
+  ['/v1/databases', 200, { name: 'server_error' }],
   ['/v1/databases/db1', 500, { name: 'server_error' }],
 ])('%s answering %i %j never passes', async (path, status, body) => {
   const { cluster, verify } = await startWith('healthy-three-nodes');
