@@ -151,7 +151,7 @@ options_for() {
     IFS= read -r own <"${WORLD}/state/recovery"
     for host in $(in_world hosts); do
       [[ "${host}" == "${own}" || "$(<"${WORLD}/state/host/${host}/cp")" != off ||
-        "$(<"${WORLD}/state/host/${host}/mode")" == client ]] || off+="${off:+,}${host}"
+      "$(<"${WORLD}/state/host/${host}/mode")" == client ]] || off+="${off:+,}${host}"
     done
     if [[ -n "${off}" ]]; then OPTIONS_FOR+=(--fenced "${off}"); fi
   fi

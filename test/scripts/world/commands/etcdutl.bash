@@ -30,8 +30,8 @@ parse_options() {
   while (($# > 0)); do
     case "$1" in
       --) ;;
-      -w | --write-out) FLAG[--write-out]="$2" && shift ;;
-      --write-out=*) FLAG[--write-out]="${1#*=}" ;;
+      -w | --write-out) FLAG['--write-out']="$2" && shift ;;
+      --write-out=*) FLAG['--write-out']="${1#*=}" ;;
       --data-dir | --name | --initial-cluster | --initial-advertise-peer-urls | --initial-cluster-token | \
         --bump-revision) FLAG["$1"]="$2" && shift ;;
       --mark-compacted | --skip-hash-check) FLAG["$1"]=yes ;;
@@ -43,7 +43,7 @@ parse_options() {
 }
 
 snapshot_status() {
-  [[ "${FLAG[--write-out]:-}" == json ]] || unsupported 'snapshot status without JSON'
+  [[ "${FLAG['--write-out']:-}" == json ]] || unsupported 'snapshot status without JSON'
   load cluster
   data_of "${WORLD_HOST}"
   read_db "${FILE}" || fail_with 'invalid database'
@@ -58,25 +58,25 @@ snapshot_status() {
 }
 
 snapshot_restore() {
-  local directory="${FLAG[--data-dir]}" token="${FLAG[--initial-cluster-token]:-etcd-cluster}" sum cluster key
+  local directory="${FLAG['--data-dir']}" token="${FLAG['--initial-cluster-token']:-etcd-cluster}" sum cluster key
   load_model
-  if [[ "${FLAG[--bump-revision]:+yes}" != "${FLAG[--mark-compacted]:-}" ]]; then
+  if [[ "${FLAG['--bump-revision']:+yes}" != "${FLAG['--mark-compacted']:-}" ]]; then
     fail_with '--mark-compacted required if --revision-bump > 0'
   fi
   [[ ! -e "${directory}" ]] || fail_with "data-dir \"${directory}\" not empty or could not be read"
   mkdir -p "${directory}/member/snap"
-  [[ -n "${FLAG[--skip-hash-check]:-}" ]] || verify_checksum
+  [[ -n "${FLAG['--skip-hash-check']:-}" ]] || verify_checksum
   read_db "${FILE}" || fail_with 'invalid database'
 
   # As in etcd, the cluster's id follows from the peer URL and the token.
-  sum=$(printf '%s' "${FLAG[--initial-advertise-peer-urls]:-}${token}" | sha1sum)
+  sum=$(printf '%s' "${FLAG['--initial-advertise-peer-urls']:-}${token}" | sha1sum)
   sum=$(hex_bytes <<<"${sum:0:16}" | sha1sum)
   cluster="c${sum:0:16}"
   if grep -qxF "${cluster}" /dev/null "${STATE_DIR}"/host/*/cluster; then
     violation "two restores with the cluster token ${token}: their members would talk to each other"
   fi
   printf '%u\n' "0x${sum:0:16}" >"${STATE_DIR}/cluster-number-${cluster}"
-  make_etcd_directory "${directory}" "${cluster}" "$((DB[revision] + ${FLAG[--bump-revision]:-0}))" "${DB[writes]}"
+  make_etcd_directory "${directory}" "${cluster}" "$((DB[revision] + ${FLAG['--bump-revision']:-0}))" "${DB[writes]}"
   : >"${STATE_DIR}/members/${cluster}"
   add_member "${cluster}" "${WORLD_HOST}"
   for key in users recovered keys; do
