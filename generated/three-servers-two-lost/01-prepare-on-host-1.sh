@@ -1,610 +1,2113 @@
 #!/usr/bin/env bash
-# 01-prepare-on-host-1.sh: prove that the quorum is lost, stop everything, and save a snapshot on host-1 (guide, phase 1)
+# 01-prepare-on-host-1.sh: verify that quorum is lost, save a snapshot and stop the Control Plane on host-1 (phase 1)
 #
-# It can be run again at any time before phase 4, and keeps what is done. --fenced HOST,HOST confirms that these
-# hosts are off, and stay off until you run their own scripts.
+# Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1).
+# Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
-# Plan acme-host-1-f8fdf3b0bc76 of cluster acme. Run it as root on host-1 (192.168.104.1).
-# Without --apply it only checks, and prints its page. If it is interrupted, run it again: it continues.
-# Exit status: 0 done or nothing to do, 1 failed, 3 looked and there is work, 64 usage, 69 a tool or service
-# is missing, 75 busy: run it again, 77 not root, 78 refused. The reason is in the last lines.
+# The snapshot comes first, so that nothing is stopped until it is known to be usable. This script can be run again
+# at any time before phase 4. Its checkpoint expires after an hour or a reboot.
+# Cannot be undone: reviving a Swarm that has lost quorum, which restarts every container on this host.
+#
+# Options:
+#   --apply   make the changes
+#   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
+#   --from FILE   restore this backup instead of this host's data, losing every change made since
+#   --identity FILE   the age private key for an encrypted backup
+#   --incident N   act only on recovery number N
+#   --verbose   also print every command; plan-recovery/log always has them
+#
+# Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
+# tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 
-# It starts again with an environment of its own: no proxy, DOCKER_*, ETCD*, function, alias or trace of
-# the caller has an effect. A copy with Windows line ends, or piped into bash, ends here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again as it is, and run: bash FILE'; exit 64; } #
-if [ "${CLEAN:-}" != "$$" ]; then # sh can read this
-  POSIXLY_CORRECT=1 # now no function can take the place of exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm DOCKER_CONFIG=/nonexistent \
-    DOCKER_HOST='unix:///var/run/docker.sock' \
-    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' bash -p "$0" "$@"
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
-readonly PLAN='acme-host-1-f8fdf3b0bc76'
-readonly DATA='/data/pgedge/control-plane'
 readonly HOST='host-1'
+readonly ADDRESS='192.168.104.1'
+readonly MACHINE_ID=''
+readonly DATA_DIR='/data/pgedge/control-plane'
+readonly SERVICE='control-plane_host-1'
+readonly API_URL='http://192.168.104.1:3000'
+readonly -a OTHER_SERVERS=('host-2' 'host-3')
+readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
 readonly NEXT='02-restore-on-host-1.sh, here on host-1'
-readonly -a OWN=(
-  'host-1 http://192.168.104.1:3000 https://192.168.104.1:2379 https://192.168.104.1:2380'
-)
-readonly -a OTHERS=(
-  'host-2 http://192.168.104.2:3000 https://192.168.104.2:2379 https://192.168.104.2:2380'
-  'host-3 http://192.168.104.3:3000 https://192.168.104.3:2379 https://192.168.104.3:2380'
-)
+readonly CLUSTER='acme'
+readonly PLAN='acme-host-1-06c4b23ddce6'
+readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
+readonly STACK='control-plane'
+readonly STACK_FILE=''
+readonly DEADLINE_STOP='60'
+readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
+readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
-readonly OPTIONS='--fenced'
+readonly -a HOSTS=('host-1' 'host-2' 'host-3')
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
+readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+readonly -A API_URL_OF=(
+  ['host-1']='http://192.168.104.1:3000'
+  ['host-2']='http://192.168.104.2:3000'
+  ['host-3']='http://192.168.104.3:3000'
+)
+readonly -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
+)
+readonly -A PEER_URL_OF=(
+  ['host-1']='https://192.168.104.1:2380'
+  ['host-2']='https://192.168.104.2:2380'
+  ['host-3']='https://192.168.104.3:2380'
+)
+readonly -A SERVICE_OF=(
+  ['host-1']='control-plane_host-1'
+  ['host-2']='control-plane_host-2'
+  ['host-3']='control-plane_host-3'
+)
+readonly -a BUNDLED_TOOLS=()
+readonly IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts every container on this host.'
+readonly -A OPTION_SYNTAX=(
+  ['--apply']=''
+  ['--incident']='N'
+  ['--verbose']=''
+  ['--fenced']='HOST,HOST'
+  ['--from']='FILE'
+  ['--identity']='FILE'
+)
 
-# ---- page: all checks, then all commands. Only a line with `run` changes something.
+# ---- main: the preflight checks, then the steps. Every change goes through `run`.
 
-prove() {
-  has_tools
-  is_host 'host-1' '192.168.104.1'
-  certificates_fit '192.168.104.1'
-  begin_run
-  [[ -e "${S}/before/etcd" ]] || has_data # otherwise phase 2 has set it aside, and goes on
-  runs_as_planned 'control-plane_host-1' '3000'
-  quorum_is_lost 'control-plane_host-1'
-  manages_swarm 'see docker info; if the Swarm cannot be repaired, name its stack file in the inventory (swarm.stackFile)'
-  swarm=$(swarm_options '192.168.104.1') # needed only if it has lost its quorum too
-  is_freshest # the snapshot is compared again: the log may hold more than an etcd without a leader reports
+preflight() {
+  require_this_machine
+  select_run_to_prepare
+  require_no_unfinished_recovery
+  select_source 'local' '' ''
+  require_valid_fenced_option
+  require_recoverable_host "${CREDENTIALS_DIR}"
+  require_quorum_lost
+  require_usable_source
+  require_fencing
+  assess_swarm
 }
 
-change() {
-  local word node old_logins='yes'
-
-  step '1.3 Give Docker Swarm a leader again, if it has lost its quorum too'
-  if [[ -n "${swarm}" ]]; then
-    # shellcheck disable=SC2086  # options and their values
-    run docker swarm init --force-new-cluster ${swarm}
-    # This restarts the containers of this host. So none holds an old login, unless it runs elsewhere.
-    [[ "${members/host-1 running/}" == *running* ]] || old_logins=''
+apply() {
+  if [[ "${SOURCE}" == 'local' ]]; then
+    step "1.1, 1.2 Save and verify a snapshot of ${DATA_DIR}/etcd" prepare_snapshot
+  elif [[ "${SOURCE}" == 'backup' ]]; then
+    step "1.1, 1.2 Take the verified snapshot from ${BACKUP_FILE}" prepare_snapshot
   fi
-  await 120 'leader' 'the Swarm' read_leader
-  node=$(docker info --format '{{.Swarm.NodeID}}')
-
-  step '1.3 Stop host-1; without quorum its container does not end on TERM'
-  run stop_service 60 'control-plane_host-1'
-
-  run mkdir -p -- "${S}"
-  if [[ ! -e "${S}/before/etcd" ]]; then
-    run rm -rf -- "${S:?}/copy" "${S:?}/saving.db" "${S:?}/half" "${S:?}/new" "${S:?}"/*.done
-    # Without quorum etcd saves no snapshot. So another etcd does it, on a copy of the data: with all
-    # of the write-ahead log, and with a checksum.
-    step '1.1 Save a snapshot from a copy of the data of this host'
-    run cp -aL --reflink=auto -- etcd "${S}/copy"
-    run start_etcd 60 "${S}/copy" 'https://127.0.0.1:32379' --name 'host-1' --force-new-cluster \
-      --listen-client-urls 'https://127.0.0.1:32379' \
-      --advertise-client-urls 'https://127.0.0.1:32379' --listen-peer-urls 'https://127.0.0.1:32380'
-    run etcdctl snapshot save "${S}/saving.db"
-    run end_etcd
-    run rm -rf -- "${S:?}/copy"
-    word=$(sed -n 's/.*discarding uncommitted.*entries":\([0-9]*\).*/\1/p' "${S}/etcd.log")
-    say "Left out: ${word:-0} entries that this host had received and that were perhaps never committed"
-
-    step '1.2 Verify it: no host that runs holds more'
-    word=$(read_revision "${S}/saving.db")
-    is_freshest "${word}"
-    run sync -- "${S}/saving.db"
-    run mv -T -- "${S}/saving.db" "${S}/snapshot.db"
+  if [[ "${SWARM_ACTION}" == 'revive' ]]; then
+    step "1.3 Revive the Swarm with ${HOST} as its only manager" revive_swarm
+  elif [[ "${SWARM_ACTION}" == 'create' ]]; then
+    step "1.3 Create a new Swarm and deploy stack ${STACK}, scaled to 0" create_swarm
   fi
-
-  step '1.3 Keep the other server hosts stopped until their own scripts start them'
-  run docker service scale --detach 'control-plane_host-2'=0 'control-plane_host-3'=0
-  # No service starts on a drained node. The mark names this recovery to other hosts.
-  run docker node update --availability active --label-add "plan.recovery=${S##*/}" "${node}"
-  [[ -z "${old_logins}" ]] || run touch -- "${S}/old-logins"
-  run write_seal
-}
-# ---- what the page calls
-
-# has_tools: etcd, etcdctl and etcdutl of release 3.6, because the Control Plane cannot read data that 3.7
-# has opened; and the rest.
-has_tools() {
-  local tool text
-  for tool in etcd etcdctl etcdutl docker jq curl openssl getent ip flock; do
-    type -P "${tool}" >/dev/null || stop "there is no ${tool}" "install it in ${PATH}" 69
-  done
-  for tool in 'etcd --version' 'etcdctl version' 'etcdutl version'; do
-    text=$(${tool})
-    [[ "${text,,}" == "${tool% *} version: 3.6."* ]] \
-      || stop "${text%%$'\n'*}" "install ${tool% *} of release 3.6" 69
-  done
+  step "1.3 Stop ${SERVICE}" stop_old_member
+  step "1.3 Keep the other servers stopped: ${OTHER_SERVERS[*]}" scale_down_hosts "${OTHER_SERVERS[@]}"
+  if [[ "${CREDENTIALS_DIR}" != "${DATA_DIR}" ]]; then
+    step "1.3 Install ${HOST}'s certificates and configuration from the backup" install_credentials
+  fi
+  step '1.3 Mark the recovery as in progress, and write the checkpoint' finish_preparation
 }
 
-# is_host HOST ADDRESS: the data directory is that host's own, and this machine has its address.
-is_host() {
-  [[ "${PWD}" -ef "${DATA}" ]] || stop "this machine has no ${DATA}" "run this script on $1 ($2)"
-  log_in
-  [[ "${ETCDCTL_USER%%:*}" == "host-$1" ]] \
-    || stop "${DATA} belongs to ${ETCDCTL_USER%%:*}" "run this script on $1 ($2)"
-  has_address "$2"
-  is_plain
+stop_old_member() {
+  begin_own_run
+  stop_service
+  if [[ "${SOURCE}" == 'local' ]]; then refresh_stale_snapshot; fi
+}
+
+finish_preparation() {
+  # Only a container that outlives this phase can hold an old etcd auth token.
+  local survivors
+  survivors=$(get_other_servers_in running)
+  if [[ "${SWARM_ACTION}" == 'keep' || -n "${survivors}" ]]; then set_marker old-logins; fi
+  set_recovery_mark
+  write_checkpoint
+}
+
+# ---- functions
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+require_api_certificates() {
+  local argument
+  for argument in "${API_TLS[@]}"; do
+    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
+      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
+    fi
+  done
+}
+
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local file
+  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
+list_backup_files() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
+  local -a newer=() older=()
+  [[ -d "${directory}" ]] || return 0
+  archives=$(list_archives)
+  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
+  while IFS= read -r file; do
+    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
+      newer+=("${file}")
+    else
+      older+=("${file}")
+    fi
+  done <<<"${snapshots}"
+  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
+}
+
+# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
+list_backups() {
+  local files file revision created summary
+  files=$(list_backup_files)
+  [[ -n "${files}" ]] || return 0
+  while IFS= read -r file; do
+    if [[ "${file}" == *.db ]]; then
+      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
+      revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
+      created=$(stat -L -c %Y -- "${file}") || created=''
+    else
+      summary=$(tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') || summary=''
+      read -r revision created <<<"${summary}"
+    fi
+    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
+  done <<<"${files}" 2>/dev/null
+}
+
+# Prints "encrypted", "archive" or "snapshot". The content decides, because files get renamed in transit.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 18 -- "${file}" | tr -d '\0')
+  case "${magic}" in
+    age-encryption.org) echo encrypted ;;
+    manifest.json) echo archive ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
+hash_stream() {
+  openssl dgst -sha256 -r | cut -d ' ' -f 1
+}
+
+# Writes the etcd snapshot in an archive to standard output.
+stream_snapshot() {
+  local file="$1" format="$2"
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  if [[ "${format}" == 'encrypted' ]]; then
+    age --decrypt --identity "${OPTIONS[--identity]}" <"${file}" | "${extract[@]}"
+  else
+    "${extract[@]}" <"${file}"
+  fi
+}
+
+# Exits because a backup is unusable.
+reject_backup() {
+  local file="$1" problem="$2"
+  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
+}
+
+# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+has_valid_trailer() {
+  local file="$1" expected actual
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
+  actual=$(head -c -32 -- "${file}" | hash_stream) || return
+  [[ "${actual}" == "${expected}" ]]
+}
+
+# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
+get_snapshot_facts() {
+  local file="$1" size token
+  size=$(stat -L -c %s -- "${file}") || return
+  # The cluster's join token starts with the fingerprint of its CA.
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
+  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
+    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
+      '{revision, keys: .totalKey, storageVersion: (.version // "3.5"), $size, $ca}'
+}
+
+# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
+open_snapshot() {
+  local file="$1" directory="$2" size created facts trailer_check=''
+  size=$(stat -L -c %s -- "${file}")
+  created=$(stat -L -c %Y -- "${file}")
+  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
+  if ((size % 512 == 32)); then
+    has_valid_trailer "${file}" || exit 1 &
+    trailer_check="$!"
+  elif ((size == 0 || size % 512 != 0)); then
+    reject_backup "${file}" 'is truncated, or is not a backup'
+  fi
+  facts=$(get_snapshot_facts "${file}") || facts=''
+  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
+    reject_backup "${file}" 'is damaged: its checksum does not match'
+  fi
+  [[ -n "${facts}" ]] || reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'
+  jq --argjson created "${created}" '. + {$created, host: null}' <<<"${facts}" >"${directory}/manifest.json"
+}
+
+# Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.
+read_archive_head() {
+  local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
+  if [[ "${format}" == 'archive' ]]; then
+    size=$(stat -L -c %s -- "${file}")
+    ((size % 10240 == 0)) || reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
+    head -c 16M -- "${file}" >"${target}"
+    return
+  fi
+  [[ -n "${identity}" ]] || die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  [[ -f "${identity}" ]] || die 64 "key file ${identity} not found" 'correct the path after --identity'
+  type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
+    'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
+  # age also fails when head stops reading, so its exit status means nothing here.
+  error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
+  [[ -s "${target}" ]] || die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
+    'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+}
+
+# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
+unpack_manifest() {
+  local file="$1" archive_head="$2" directory="$3" format cluster
+  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
+    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
+  fi
+  format=$(jq -r .format "${directory}/manifest.json")
+  [[ "${format}" == 'backup/1' ]] || die 78 "${file} has the unknown format ${format}" \
+    'use the bundle that made this backup'
+  cluster=$(jq -r .cluster "${directory}/manifest.json")
+  [[ "${cluster}" == "${CLUSTER}" ]] || die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
+    "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
+}
+
+# Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
+open_archive() {
+  local file="$1" format="$2" directory="$3" checksums expected actual
+  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
+  type -P tar >/dev/null || die 69 'tar is not installed' 'install tar'
+  read_archive_head "${file}" "${format}" "${archive_head}"
+  unpack_manifest "${file}" "${archive_head}" "${directory}"
+
+  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
+  if ! cut -c 67- <<<"${checksums}" \
+    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
+    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
+  fi
+  rm -- "${archive_head}"
+
+  expected=$(jq -r '.files."snapshot.db"' "${manifest}")
+  actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
+    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  [[ "${actual}" == "${expected}" ]] || reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
+}
+
+# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
+# archive, certificates and configuration.
+open_backup() {
+  local file="$1" directory="$2" format version ca
+  [[ -f "${file}" ]] || die 78 "backup ${file} not found" 'copy it to this host, or correct the path'
+  mkdir -p -- "${directory}"
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    open_snapshot "${file}" "${directory}"
+  else
+    open_archive "${file}" "${format}" "${directory}"
+  fi
+  version=$(jq -r .storageVersion "${directory}/manifest.json")
+  [[ "${version}" =~ ^3\.[56](\.|$) ]] || die 78 "${file} has etcd storage version ${version}, not 3.6" \
+    'use a backup that no later etcd release has opened'
+  ca=$(jq -r .ca "${directory}/manifest.json")
+  [[ -n "${ca}" ]] || die 78 "${file} is not a Control Plane backup: it holds no join token" \
+    "use a backup of ${CLUSTER}"
+}
+
+# Writes the etcd snapshot of a backup that open_backup has verified.
+extract_snapshot() {
+  local file="$1" target="$2" format
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    cp -T --reflink=auto -- "${file}" "${target}"
+  else
+    stream_snapshot "${file}" "${format}" >"${target}"
+  fi
+}
+
+# Records what phase 1 has verified, for phases 2 to 4. The file keeps the name that released bundles look for.
+write_checkpoint() {
+  local original digest uptime survivors
+  original=$(get_original_data_dir)
+  digest=$(get_data_digest "${original}")
+  uptime=$(get_uptime)
+  survivors=$(get_other_servers_in running)
+  run write_file plan-recovery/seal <<END
+plan ${PLAN}
+run ${RUN_DIR##*/}
+boot $(</proc/sys/kernel/random/boot_id)
+up ${uptime}
+data ${digest}
+survivors ${survivors}
+END
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires certificates that the CA signed, that are valid now, match their keys and cover this host's address.
+require_valid_certificates() {
+  local directory="$1"
+  local name verdict certified_key public_key check='-checkhost'
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  for name in etcd-user etcd-server; do
+    if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
+      die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
+    fi
+    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
+    public_key=$(openssl pkey -pubout -in "${directory}/${name}.key" 2>/dev/null) || public_key='unreadable'
+    if [[ "${public_key}" != "${certified_key}" ]]; then
+      die 78 "${name}.key does not match ${name}.crt" "${restore}"
+    fi
+  done
+
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  if [[ "${ADDRESS}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  verdict=$(openssl x509 -noout "${check}" "${ADDRESS}" -in "${directory}/etcd-server.crt" 2>&1) || true
+  if [[ "${verdict}" != *'does match'* ]]; then
+    die 78 "etcd-server.crt does not cover ${ADDRESS}: ${verdict}" \
+      "put ${HOST}'s peer address first in the inventory, or ${restore}"
+  fi
+}
+
+# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
+get_ca_fingerprint() {
+  local certificate="$1"
+  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
+}
+
+get_existing_parent() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+# Data is set aside by renaming, which is atomic only within one writable file system.
+require_renamable_data() {
+  local path obstacles
+  local -a renamed=(etcd certificates generated.config.json)
+  obstacles=$(
+    find "${renamed[@]}" -type l 2>/dev/null || true
+    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
+    get_obstructing_mounts
+  )
+  if [[ -n "${obstacles}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+      'replace it with a real directory or file holding the same data'
+  fi
+  for path in . "${renamed[@]}"; do
+    if [[ -e "${path}" && ! -w "${path}" ]]; then
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+    fi
+  done
+}
+
+# Databases and backups may have disks of their own.
+get_obstructing_mounts() {
+  local escaped mount_point
+  while read -r _ _ _ _ escaped _; do
+    printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
+    case "${mount_point#"${PWD}/"}" in
+      etcd | etcd/* | certificates | certificates/* | generated.config.json | plan-recovery)
+        printf '%s\n' "${mount_point#"${PWD}/"}"
+        ;;
+      *) ;;
+    esac
+  done </proc/self/mountinfo
+}
+
+# Requires room in the data directory for that many copies of a file or directory, plus 128 MiB for etcd's log.
+require_free_space() {
+  local path="$1" copies="$2"
+  local size needed directory available
+  size=$(du -skL -- "${path}" | cut -f 1)
+  needed=$((size * copies + 131072))
+  directory=$(get_existing_parent "${DATA_DIR}")
+  available=$(df -k --output=avail "${directory}" | tail -n 1)
+  if ((available <= needed)); then
+    die 78 "${DATA_DIR} has $((available / 1024)) MiB free, but $((needed / 1024)) MiB are needed" \
+      'free up space there, then run this script again'
+  fi
+}
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  sync -- "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  sync -- "${path%/*}"
+}
+
+# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    run mv -T -- "${name}" "${target}/${name}"
+  done
+}
+
+copy_atomically() {
+  local source="$1" target="$2"
+  run rm -rf -- "${RUN_DIR:?}/copying"
+  run cp -a -- "${source}" "${RUN_DIR}/copying"
+  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
+  run mv -T -- "${RUN_DIR}/copying" "${target}"
+}
+
+# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
+get_data_digest() {
+  local directory="$1"
+  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
+}
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints where the etcd directory from before this recovery is now.
+get_original_data_dir() {
+  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root=$(get_key_root) || return
+  etcdctl get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
+# loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
+start_temporary_etcd() {
+  local directory="$1" listen_url="$2" client_url="$3"
+  local certificates="${ETCDCTL_CACERT%/*}" megabytes
+  local -a arguments=(
+    --data-dir "${directory}" --name "${HOST}" "${@:4}"
+    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
+    --listen-peer-urls 'https://127.0.0.1:32380'
+    --trusted-ca-file "${certificates}/ca.crt"
+    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
+    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
+    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
+    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
+    --heartbeat-interval 20 --election-timeout 200
+  )
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
+  debug "run: etcd ${arguments[*]}"
+  etcd "${arguments[@]}" >"${RUN_DIR}/etcd.log" 2>&1 &
+  ETCD_PID="$!"
+  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
+  export ETCDCTL_ENDPOINTS="${client_url}"
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${RUN_DIR}/etcd.log" \
+    'ready|exited|denied' probe_temporary_etcd
+  if [[ "${LAST_STATE}" == 'denied' ]]; then
+    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
+      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
+  fi
+  [[ "${LAST_STATE}" == 'ready' ]]
+}
+
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within 8 get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    echo unknown
+  fi
+}
+
+# etcdctl has no exit status for this.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Prints the first fatal error in the log of the temporary etcd, if there is one.
+get_etcd_failure() {
+  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${RUN_DIR}/etcd.log"
+}
+
+# etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.
+stop_temporary_etcd() {
+  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
+  kill -KILL "${ETCD_PID}" || true
+  wait "${ETCD_PID}" || true
+  ETCD_PID=''
+} 2>/dev/null
+
+require_free_loopback_ports() {
+  local taken
+  taken=$(get_listening 3 127.0.0.1:32379 127.0.0.1:32380)
+  if [[ -n "${taken}" ]]; then
+    die 75 "the temporary etcd needs ${taken}, where another process is listening" \
+      'stop that process (ss -ltnp lists it), then run this script again'
+  fi
+}
+
+get_snapshot_revision() {
+  local file="$1"
+  with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}" | jq -e '.revision | numbers'
+}
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+record_machine_id() {
+  if [[ -n "${MACHINE_ID}" ]]; then run write_file plan-recovery/machine-id </etc/machine-id; fi
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+probe_server() {
+  local host="$1"
+  local address api_url client_url peer_url listening
+  for address in ${ADDRESSES_OF["${host}"]}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
+    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='unknown' voters revision
+  has_leader=$(probe_leader "${client_url}")
+  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local answers answer host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if (($# == 0)); then return; fi
+  answers=$(
+    for host in "$@"; do
+      {
+        answer=$(probe_server "${host}") || answer='unknown'
+        echo "${host} ${answer}"
+      } &
+    done
+    wait
+  )
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+# Prints the surveyed servers that are in a state, apart from this host.
+get_other_servers_in() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# Prints the IP addresses of a host name or address.
+get_ip_addresses() {
+  local address="$1"
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+    printf '%s\n' "${address}"
+  else
+    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+  fi
 }
 
 has_address() {
-  local text='' address
-  for address in $(getent ahosts "$1" | cut -d ' ' -f 1 | sort -u); do
-    text+=$(ip -o route get "${address}" 2>/dev/null) || true
+  local address="$1"
+  local ip_address route
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
   done
-  [[ "${text}" == *'local '* ]] || stop "this machine does not have the address $1 of ${HOST}" \
-    "run this script on ${HOST}; if its address has changed, ip address add $1/PREFIX dev INTERFACE"
+  return 1
 }
 
-# log_in: from here on etcdctl has the certificate, the user and the password of this host.
-log_in() {
-  ETCDCTL_USER=$(jq -er '"\(.etcd_username):\(.etcd_password // error("it has no password"))"' \
-    generated.config.json 2>"${words}") || stop "generated.config.json: $(<"${words}")" \
-    'restore it from a backup of this host'
-  export ETCDCTL_USER ETCDCTL_CACERT=certificates/ca.crt \
-    ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
+# Prints a URL with another address in it.
+get_url_at() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# is_plain: what is renamed later are directories and files of one writable file system.
-is_plain() {
-  local text path
-  local -a own=(etcd certificates generated.config.json)
-  text=$(find "${own[@]}" -type l 2>/dev/null || true)
-  text+=$(awk -v here="${PWD}/" 'index($5, here) && $5 !~ /\/instances/ { print $5 }' /proc/self/mountinfo)
-  [[ -z "${text}" ]] || stop "a link or a mount: ${text//$'\n'/ }" 'put what it leads to into its place'
-  for path in . "${own[@]}"; do
-    [[ ! -e "${path}" || -w "${path}" ]] || stop "${DATA}/${path} is read-only" 'see findmnt and lsattr'
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+}
+
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening() (
+  local seconds="$1"
+  local endpoint
+  for endpoint in "${@:2}"; do
+    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
   done
+  wait
+)
+
+# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+http_request() {
+  local seconds="$1"
+  with_timeout "$((seconds + 3))" \
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
-# certificates_fit ADDRESS: of one CA, valid by the clock of this machine, and issued for the address.
-certificates_fit() {
-  local name text key check='-checkip' again='restore certificates/ of this host from a backup'
-  for name in etcd-user etcd-server; do
-    text=$(openssl verify -CAfile certificates/ca.crt "certificates/${name}.crt" 2>&1) \
-      || stop "${text//$'\n'/ }" "correct the clock (date), or ${again}"
-    text=$(openssl x509 -noout -pubkey -in "certificates/${name}.crt")
-    key=$(openssl pkey -pubout -in "certificates/${name}.key" 2>&1) || true
-    [[ "${text}" == "${key}" ]] || stop "${name}.key does not belong to ${name}.crt" "${again}"
-  done
-  [[ "$1" =~ ^[0-9.]+$|: ]] || check='-checkhost'
-  # From OpenSSL 3.2 on, a mismatch is also an exit status.
-  text=$(openssl x509 -noout "${check}" "$1" -in certificates/etcd-server.crt 2>&1) || true
-  [[ "${text}" == *'does match'* ]] || stop "${text}" "give this host the address that it had, or ${again}"
-}
-
-# is_of_this_cluster FILE [REMEDY]: it has the join token, and in it the fingerprint of the CA in certificates/.
-is_of_this_cluster() {
-  local sum
-  sum=$(openssl x509 -in certificates/ca.crt -outform der | sha256sum)
-  grep -aqF "PGEDGE-${sum%% *}" -- "$1" \
-    || stop "$1 and certificates/ belong to different clusters" "${2:-restore the wrong one from a backup}"
-}
-
-# has_data: etcd/ is complete and of this cluster, with room for a copy, a snapshot and the restored data.
-has_data() {
-  compgen -G 'etcd/member/wal/*.wal' >/dev/null \
-    || stop 'etcd/ has no write-ahead log' 'restore it from a backup, or recover on another host'
-  is_of_this_cluster etcd/member/snap/db
-  has_room etcd 3
-}
-
-# has_room PATH TIMES: that many times its size is free, and 128 MiB.
-has_room() {
-  local need free
-  need=$(du -skL -- "$1" | cut -f 1)
-  need=$((need * $2 + 131072))
-  free=$(df -k --output=avail . | tail -n 1)
-  ((free > need)) || stop "${DATA} has ${free} KiB free, and ${need} KiB are needed" 'make room there'
-}
-
-# runs_as_planned SERVICE API_PORT: its newest container here uses this data directory and this port.
-# On another port a healthy cluster looks like a lost one.
-runs_as_planned() {
-  local id text place found='' again='correct the inventory, and compile again'
-  for _ in {1..5}; do # Swarm may replace it in this moment
-    id=$(docker ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=$1")
-    [[ -n "${id}" ]] || return 0
-    text=$(timeout 20 docker inspect --format '{{range .Mounts}}{{println .Source}}{{end}}' "${id}" 2>&1) && break
-  done
-  while IFS= read -r place; do
-    [[ -z "${place}" || "${DATA}/" != "${place}/"* ]] || found="${place}"
-  done <<<"${text}"
-  [[ -n "${found}" ]] || stop "$1 does not use ${DATA}, but ${text//$'\n'/ }" "${again}"
-  text=$(docker inspect --format '{{range .Config.Env}}{{println .}}{{end}}' "${id}")
-  text=$(sed -n 's/^PGEDGE_HTTP__PORT=//p' <<<"${text}")
-  [[ "${text:-$2}" == "$2" ]] || stop "the API of $1 has port ${text}, not $2" "${again}"
-}
-
-# quorum_is_lost SERVICE: fewer voters than the quorum can run, so there is no leader and none can be elected.
-# Every other host runs without one, or you confirm that it is off and stays off.
-quorum_is_lost() {
-  local host word rest voters='' all can=0 unsure=''
-  for host in ${option[--fenced]//,/ }; do
-    [[ " ${OTHERS[*]}" == *" ${host} http"* ]] || stop "${host} is no other server host" 'see --help' 64
-  done
-  members=$(ask_members "${OWN[@]}" "${OTHERS[@]}")
-  # The run before has started it.
-  if [[ "${S}" != *-1 && $'\n'"${members}" == *$'\n'"${HOST} leader"* ]]; then done_already; fi
-  while read -r host word rest; do
-    say "${host}: ${word} ${rest}"
-    case "${host} ${word}" in
-      *' leader')
-        stop "${host} has a leader, or serves a cluster" \
-          'this is the wrong tool: start the hosts that are down; never recover next to a cluster'
-        ;;
-      *' running') voters="${rest#* }" ;;
-      *' unclear') stop "no clear answer from ${host}" 'fix that, then run this script again' 75 ;;
-      "${HOST} unreachable")
-        rest=$(read_containers "$1")
-        [[ -z "${rest}" ]] || stop "$1 runs here, and does not answer where the inventory says" \
-          'if it has just started, wait a minute; otherwise correct the ports in the inventory' 75
-        ;;
-      *' unreachable') [[ ",${option[--fenced]}," == *",${host},"* ]] || unsure+="${unsure:+,}${host}" ;;
-      *) ;; # it has no data
-    esac
-  done <<<"${members}"
-  # Members vote, and not hosts: one that was just added may still be a learner.
-  voters="${voters:-$(cut -d ' ' -f 1 <<<"${members}" | paste -sd ,)}"
-  for host in ${voters//,/ }; do
-    [[ $'\n'"${members}" != *$'\n'"${host} running"* && ("${host}" != "${HOST}" || ! -e etcd) ]] || can=$((can + 1))
-  done
-  all=$(tr ',' '\n' <<<"${voters}" | wc -l)
-  rest="${can} of ${all} voters can run, and $((all / 2 + 1)) are needed for a leader"
-  ((can < all / 2 + 1)) || stop "${rest}" 'nothing is lost: find out why they do not reach each other'
-  [[ -z "${unsure}" ]] || confirm_off "${unsure}"
-  say "The quorum is lost: ${rest}"
-}
-
-# confirm_off HOST,HOST: a person says that they are off, and that nobody else recovers one of them.
-confirm_off() {
-  local host typed=''
-  if [[ -z "${apply}" ]]; then
-    say "To act, this script asks you to confirm that ${1//,/ and } are off: --fenced $1"
-    return
-  fi
-  for host in ${1//,/ }; do
-    say "${host} does not answer. If it runs with another old host, both clusters accept writes."
-    say "Is it off or disconnected, will it stay so, and does nobody recover it? Then type ${host}:"
-    read -r typed || true
-    [[ "${typed}" == "${host}" ]] || stop "${host} is not confirmed as stopped" \
-      "power it off or disconnect it, then add --fenced $1"
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
   done
 }
 
-# ask_members 'HOST API ETCD_CLIENT ETCD_PEER'...: one line for each host, without a login: `HOST leader` | `HOST
-# running REVISION VOTERS`, without a leader | `HOST unclear WHY` | `HOST uninitialised`, without data |
-# `HOST unreachable`. Of several answers the first in the alphabet counts.
-ask_members() {
-  local line
-  # shellcheck disable=SC2086  # four words
-  for line in "$@"; do
-    ask_api ${line} &
-    ask_etcd ${line} &
-  done | sort | awk '!seen[$1]++'
-}
-
-ask_api() {
-  case "$(ask --max-time 2 -o /dev/null -w '%{http_code}' "$2/v1/hosts")" in
-    200) printf '%s leader\n' "$1" ;;
-    409) printf '%s uninitialised\n' "$1" ;;
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+  fi
+  OPTIONS["${flag}"]="${value}"
 }
 
-# is_open URL | HOST:PORT: something listens there.
-is_open() {
-  local at="${1#*://}"
-  at="${at//[][]/}" # bash connects to ::1, not to [::1]
-  # shellcheck disable=SC2016  # for the inner bash
-  timeout 2 bash -c '</dev/tcp/"$0"/"$1"' "${at%:*}" "${at##*:}" 2>/dev/null
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
 }
 
-# An etcd without a leader since its start answers nobody at its client port, but names its members at its
-# peer port. One that is paused answers nowhere.
-ask_etcd() { # HOST _ ETCD_CLIENT ETCD_PEER
-  local text voters='' revision
-  local -a get=(ask -S --cacert certificates/ca.crt --cert certificates/etcd-user.crt --key certificates/etcd-user.key)
-  if ! is_open "$3"; then
-    printf '%s unreachable\n' "$1"
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
+require_quorum_lost() {
+  local service_state
+  local fix='quorum is not lost: start them and let them reach each other. If the data here is damaged, add --from BACKUP'
+  require_no_leader "${SERVERS[@]}"
+
+  # With wrong ports in the inventory, a healthy cluster would be silent too.
+  if [[ "${STATE_OF["${HOST}"]}" == 'unreachable' ]]; then
+    service_state=$(get_service_state)
+    if [[ "${service_state}" != 'stopped' ]]; then
+      die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
+        'if it has just started, run this script again in a minute; otherwise correct the ports in the inventory'
+    fi
+    # Starting it may be all that the cluster needs.
+    if [[ "${SOURCE}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
+  fi
+
+  if [[ -d plan-recovery/joined ]]; then fix+='. Power off any that has not rejoined since an earlier recovery'; fi
+  require_no_majority "${fix}"
+  info "Quorum lost: ${TALLY}"
+}
+
+# Surveys the servers, and exits if one has a leader or might have one.
+require_no_leader() {
+  local host
+  survey_servers "$@"
+  if is_one_of unknown "${STATE_OF[@]}"; then
+    sleep 2 # a server may be starting or stopping right now
+    survey_servers "$@"
+  fi
+  for host in "$@"; do
+    if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
+    if has_marker id; then
+      die 78 "${host} has a leader: continuing would cause split brain" \
+        "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
+    fi
+    die 78 "${host} has a leader: quorum is not lost" \
+      "start the hosts that are down. If ${host} was recovered, run the recover.sh of its bundle here"
+  done
+  for host in "$@"; do
+    if [[ "${STATE_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+        "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+    fi
+  done
+}
+
+# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+require_no_majority() {
+  local fix="$1"
+  local voters
+  local -a lists=()
+  for voters in "${VOTERS_OF[@]}"; do
+    if [[ -n "${voters}" ]]; then lists+=("${voters}"); fi
+  done
+  for voters in "${lists[@]:-${SERVERS[*]}}"; do require_minority_of "${voters}" "${fix}"; done
+}
+
+# Counts the voters in a list that can run, and sets TALLY.
+require_minority_of() {
+  local list="$1" fix="$2"
+  local voter quorum
+  local -a members available=()
+  IFS=', ' read -ra members <<<"${list}"
+  for voter in "${members[@]}"; do
+    if [[ "${voter}" == '(unstarted)' ]]; then continue; fi
+    require_known_server "${voter}"
+    if is_one_of "${STATE_OF["${voter}"]:-}" running startable; then available+=("${voter}"); fi
+  done
+  quorum=$((${#members[@]} / 2 + 1))
+  TALLY="${#available[@]} of ${#members[@]} voting members can run, ${quorum} required"
+  if ((${#available[@]} >= quorum)); then die 78 "${available[*]} can elect a leader: ${TALLY}" "${fix}"; fi
+}
+
+# A server that this bundle does not know cannot be probed, fenced or kept stopped.
+require_known_server() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory and compile again'
+  fi
+}
+
+require_valid_fenced_option() {
+  local fenced="${OPTIONS[--fenced]:-}"
+  local host
+  for host in ${fenced//,/ }; do
+    if [[ "${host}" == "${HOST}" ]] || ! is_listed "${host}" "${OTHER_SERVERS[*]} ${BACKUP_VOTERS}"; then
+      die 64 "--fenced names ${host}, which is not one of the other servers" "choose from: ${OTHER_SERVERS[*]}"
+    fi
+  done
+}
+
+# Silence proves nothing, so the operator confirms that each unreachable server is off.
+require_fencing() {
+  local unreachable host typed
+  local -a unconfirmed=()
+  unreachable=$(get_other_servers_in unreachable)
+  for host in ${unreachable}; do
+    if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
+  done
+  if ((${#unconfirmed[@]} == 0)); then return; fi
+  if is_dry_run; then
+    info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${unreachable// /,}"
     return
   fi
-  text=$("${get[@]}" "$3/health?exclude=NOSPACE&exclude=CORRUPT" 2>&1)
-  if [[ "${text}" == *'"health":"true"'* ]]; then
-    printf '%s leader\n' "$1"
-    return
+
+  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
+  for host in "${unconfirmed[@]}"; do
+    info "Is ${host} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
+    read -r typed || true
+    if [[ "${typed}" != "${host}" ]]; then
+      die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then add --fenced ${unreachable// /,}"
+    fi
+  done
+
+  # The answer may have taken minutes.
+  OPTIONS[--fenced]="${unreachable// /,}"
+  log "Confirmed: --fenced ${OPTIONS[--fenced]}"
+  require_quorum_lost
+  require_fencing
+}
+
+# Exits if another running server has, or might have, newer data than this revision.
+require_highest_revision() {
+  local revision="$1"
+  local host first=''
+  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
+  for host in $(get_other_servers_in running); do
+    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "could not read the revision of ${host}, which may have newer data" \
+        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+    elif ((${REVISION_OF["${host}"]} > revision)); then
+      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
+        "${first}recover on ${host} with its bundle; or, to give up those changes, power ${host} off and fence it"
+    fi
+  done
+}
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+set_marker() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run sync -- "${RUN_DIR}"
+}
+
+is_abandoned() { has_marker undone || has_marker superseded; }
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
+# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+select_latest_run() {
+  local directory latest=1
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
+
+# Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
+select_run_to_prepare() {
+  local state
+  select_latest_run
+  require_no_partial_rollback
+  if has_marker started && ! is_abandoned && load_credentials "${DATA_DIR}"; then
+    state=$(probe_server "${HOST}")
+    if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
+    warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
   fi
-  revision=$("${get[@]}" --max-time 2 "$3/metrics" 2>/dev/null \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f", $2 }')
-  voters=$("${get[@]}" --http1.1 "$4/members" 2>/dev/null \
-    | jq -r '[.[] | select(.isLearner != true) | .name // "" | sub("^$"; "unstarted")] | join(",")') || true
-  if [[ -n "${voters}" && ("${text}" == *'RAFT NO LEADER'* || "${voters}" == *,*) ]]; then
-    printf '%s running %s %s\n' "$1" "${revision:-0}" "${voters}"
+  if has_marker started || is_abandoned; then select_next_run; fi
+  if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
+}
+
+require_no_partial_rollback() {
+  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
+    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
+  fi
+}
+
+# What another recovery has set aside here may be the only complete data.
+require_no_unfinished_recovery() {
+  local directory
+  for directory in plan-recovery/*; do
+    if [[ "${directory}" != "${RUN_DIR}" ]] && is_unfinished_run "${directory}"; then
+      die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
+        "finish it with its own bundle, or roll it back with that bundle's ${UNDO_SCRIPT}"
+    fi
+  done
+}
+
+# This also reads the directories that earlier releases left.
+is_unfinished_run() {
+  local directory="$1"
+  if [[ ! -e "${directory}/before/etcd" || "${directory}" == *.undone* ]]; then return 1; fi
+  if [[ -e "${directory}/started" || -e "${directory}/superseded" ]]; then return 1; fi
+  if [[ ! -e "${directory}/cleared" ]]; then return 0; fi
+  if compgen -G "${directory}/*.done" >/dev/null; then return 1; fi
+  [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
+}
+
+# Begins a recovery under a new ID, unless it has begun. PLAN-N alone can repeat on a rebuilt machine.
+begin_own_run() {
+  local suffix
+  if has_marker id; then
+    RECOVERY_ID=$(<"${RUN_DIR}/id")
   else
-    printf '%s unclear %s\n' "$1" "${text//$'\n'/ }"
+    suffix=$(openssl rand -hex 6)
+    RECOVERY_ID="${RUN_DIR##*/}.${suffix}"
+  fi
+  begin_run
+}
+
+is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
+
+# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
+begin_run() {
+  local directory suffix
+  if is_current_run; then return; fi
+  if has_marker id; then
+    suffix=$(openssl rand -hex 4)
+    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+  fi
+  for directory in plan-recovery/*; do
+    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
+      run touch -- "${directory}/superseded"
+    fi
+  done
+  run mkdir -p -- "${RUN_DIR}"
+  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
+}
+
+# etcd cannot save a snapshot without quorum. So a temporary etcd does it, as a one-member cluster on a copy of the
+# data. Unlike member/snap/db, the result includes the write-ahead log and has a checksum.
+salvage_snapshot() {
+  local file="$1"
+  local copy="${RUN_DIR}/copy"
+  copy_idle_data "${copy}"
+  until start_temporary_etcd "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; do
+    skip_newest_raft_snapshot "${copy}"
+  done
+  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
+  run etcdctl_within "${DEADLINE_TRANSFER}" snapshot save "${file}"
+  stop_temporary_etcd
+  run rm -rf -- "${copy:?}"
+}
+
+# A member without a leader writes nothing unless it restarts, so it can keep running. Sets COPIED_DIGEST.
+copy_idle_data() {
+  local copy="$1"
+  local digest stop_command
+  for _ in 1 2 3; do
+    COPIED_DIGEST=$(get_data_digest etcd)
+    run rm -rf -- "${copy:?}"
+    run cp -a --reflink=auto -- etcd "${copy}"
+    digest=$(get_data_digest etcd)
+    if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
+  done
+  stop_command=$(get_stop_command)
+  die 75 'etcd/ kept changing while it was being copied' \
+    "run this script again; if it happens again, stop the Control Plane first: ${stop_command}"
+}
+
+# After a power cut the database can be older than the newest raft snapshot. Without that file, etcd replays its log.
+skip_newest_raft_snapshot() {
+  local copy="$1"
+  local failure newest
+  failure=$(get_etcd_failure)
+  if [[ -z "${failure}" ]]; then
+    die 75 'the temporary etcd exited without reporting an error' \
+      "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"
+  fi
+  newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
+  if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
+    die_with_backups "etcd cannot read this host's data: ${failure}"
+  fi
+  info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
+  run mv -- "${newest}" "${newest}.aside"
+}
+
+# If this host's etcd was not running, it could not name the voters. Its stored host entries can.
+require_known_stored_servers() {
+  local root keys key mode
+  root=$(get_key_root)
+  keys=$(etcdctl get --prefix --keys-only "${root}/hosts/")
+  for key in ${keys}; do
+    if is_one_of "${key##*/}" "${HOSTS[@]}"; then continue; fi
+    mode=$(get_stored_value "/hosts/${key##*/}" | jq -r '.etcd_mode')
+    if [[ "${mode}" != 'client' ]]; then require_known_server "${key##*/}"; fi
+  done
+}
+
+report_salvage_loss() {
+  local revision="$1"
+  local discarded backups backup_revision path
+  discarded=$(sed -n 's/.*discarding uncommitted.*entries":\([0-9]*\).*/\1/p' "${RUN_DIR}/etcd.log")
+  info "Data loss: any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
+  backups=$(list_backups)
+  IFS=$'\t' read -r backup_revision _ path <<<"${backups}"
+  if [[ "${backup_revision}" =~ ^[0-9]+$ ]] && ((backup_revision > revision)); then
+    warn "${path} has a higher revision (${backup_revision}). To restore it instead, use --from"
   fi
 }
 
-# is_freshest [REVISION]: no host that runs holds more than the snapshot of this one, or than its own etcd reports.
-is_freshest() {
-  local held="${1:-}" host word revision
-  [[ -n "${held}" ]] || held=$(awk -v host="${HOST}" '$1 == host && $2 == "running" { print $3 }' <<<"${members}")
-  if [[ "${held:-0}" == 0 ]]; then return; fi # it does not run, or has found no leader since its start
-  while read -r host word revision _; do
-    [[ "${word}" != 'running' ]] || ((revision <= held)) || stop \
-      "${host} holds more than ${HOST}: revision ${revision}, not ${held}" "recover on ${host}, with its bundle"
-  done <<<"${members}"
+# If the cluster briefly regained quorum between the copy and the stop, the snapshot is out of date.
+refresh_stale_snapshot() {
+  local digest revision
+  digest=$(get_data_digest etcd)
+  if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
+  if revision=$(get_snapshot_revision etcd/member/snap/db) && ((revision <= $(<"${RUN_DIR}/revision"))); then return; fi
+  info 'etcd/ has changed since it was copied: saving the snapshot again'
+  prepare_snapshot
 }
 
-read_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=$1"; }
-
-# end_containers SECONDS SERVICE: without quorum the Control Plane does not end on TERM. One may end meanwhile.
-end_containers() {
-  local id
-  for id in $(read_containers "$2"); do timeout -k 3 30 docker kill "${id}" || true; done
-  await "$1" '' "container of $2" read_containers "$2"
+# The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
+require_recoverable_host() {
+  local directory="${1:-${DATA_DIR}}"
+  require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
+  require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  require_valid_certificates "${directory}/certificates"
+  require_api_certificates
+  require_renamable_data
+  require_free_loopback_ports
+  require_service_as_planned
 }
 
-# stop_service SECONDS SERVICE: while Swarm replaces a task, it can miss that its service has ended, and would start it
-# 5 s later. So this is repeated until no task is left.
-stop_service() {
-  docker service scale --detach "$2=0"
-  await "$1" '' "the tasks of $2" end_tasks "$2"
-  end_containers "$@"
+# Decides what to restore, given the inventory's choice. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
+#   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
+#   backup     BACKUP_FILE
+#   restored   nothing, because phase 2 has already put a snapshot in place
+select_source() {
+  local planned_source="$1" planned_file="$2" planned_sha256="$3"
+  SOURCE='local' BACKUP_FILE='' BACKUP_VOTERS='' CREDENTIALS_DIR="${DATA_DIR}"
+  if is_data_set_aside; then
+    SOURCE='restored'
+    require_same_source
+    require_restored_data_unused
+  elif [[ -n "${OPTIONS[--from]:-}" ]]; then
+    SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
+  elif has_marker id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
+    SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
+  elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
+    SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
+    require_checksum "${planned_file}" "${planned_sha256}"
+  elif [[ ! -e generated.config.json ]]; then
+    die_with_backups "${DATA_DIR} holds no Control Plane data"
+  fi
+  if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
-end_tasks() { # SERVICE
-  local tasks
-  tasks=$(timeout 20 docker service ps -q -f desired-state=running -f desired-state=ready "$1") || return
-  [[ -z "${tasks}" ]] || timeout 20 docker service scale --detach "$1=0" >/dev/null
-  printf '%s' "${tasks}"
+# After a second loss, the current data is newer than the snapshot that the inventory names.
+has_been_restored() {
+  local marker
+  for marker in "plan-recovery/${PLAN}"-*/started; do
+    if [[ -e "${marker}" && ! -e "${marker%/*}/undone" ]]; then return 0; fi
+  done
+  return 1
 }
 
-# manages_swarm ADVICE: this machine is a manager, whether its Swarm has a leader or not.
-manages_swarm() {
-  local text
-  text=$(docker info --format '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}} {{.Swarm.Error}}')
-  case "${text}" in
-    'active true '* | 'pending true '*) ;;
-    locked*) stop 'the Swarm of this machine is locked' 'docker swarm unlock, then run this script again' ;;
-    active*) stop 'this machine is a worker of its Swarm' 'on a manager of it: docker node promote' ;;
-    *) [[ "${text}" == inactive* && "$1" == 'a new'* ]] || stop "this machine manages no Swarm: ${text}" "$1" ;;
+require_same_source() {
+  local restored
+  restored=$(<"${RUN_DIR}/source")
+  if [[ "${OPTIONS[--from]:-${restored}}" != "${restored}" ]]; then
+    die 78 "phase 2 has already restored ${restored}" \
+      "leave out --from to continue, or roll back with ${UNDO_SCRIPT} first"
+  fi
+}
+
+require_restored_data_unused() {
+  local state stop_command
+  state=$(get_service_state)
+  if [[ "${state}" != 'stopped' ]]; then
+    stop_command=$(get_stop_command)
+    die 78 "${SERVICE} was started before phase 4" "${stop_command}, then run this script again"
+  fi
+}
+
+require_checksum() {
+  local file="$1" expected="$2"
+  local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
+  if [[ ! -f "${file}" ]]; then die 78 "${file} does not exist" "${fix}"; fi
+  if [[ -z "${expected}" ]]; then return; fi
+  actual=$(sha256sum <"${file}" | cut -d ' ' -f 1)
+  if [[ "${actual}" != "${expected}" ]]; then
+    die 78 "${file} is not the snapshot that the inventory names: its SHA-256 is ${actual}" "${fix}"
+  fi
+}
+
+# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. An archive of this host also supplies the
+# credentials, because those are certain to match its snapshot.
+load_backup() {
+  local directory="${SCRATCH}/backup"
+  local summary backup_host backup_ca own_ca
+  require_etcd_tools 'etcdutl'
+  mkdir -- "${directory}"
+  open_backup "${BACKUP_FILE}" "${directory}"
+  summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
+  read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
+  BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
+
+  if own_ca=$(get_ca_fingerprint certificates/ca.crt 2>/dev/null) && [[ "${own_ca}" != "${backup_ca}" ]]; then
+    die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
+  fi
+  if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
+    CREDENTIALS_DIR="${directory}"
+  elif [[ ! -e generated.config.json ]]; then
+    die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
+      "use a backup archive of ${HOST}${backup_host:+, or restore this one on a machine with the address of ${backup_host}}"
+  fi
+}
+
+require_usable_source() {
+  if [[ -n "${BACKUP_FILE}" ]]; then require_free_space "${BACKUP_FILE}" 2; fi
+  if [[ "${SOURCE}" == 'backup' ]]; then
+    require_highest_revision "${BACKUP_REVISION}"
+    require_backup_voters_fenced
+    report_backup_loss
+  elif [[ "${SOURCE}" == 'local' ]]; then
+    require_local_data
+    # If it is unknown here, prepare_snapshot compares the revision before anything is stopped.
+    if [[ -z "${BACKUP_FILE}" && "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
+      require_highest_revision "${REVISION_OF["${HOST}"]}"
+    fi
+  fi
+}
+
+# Either the bundle or the backup is out of date, and no member is left to say which.
+require_backup_voters_fenced() {
+  local voter
+  for voter in ${BACKUP_VOTERS}; do
+    if ! is_listed "${voter}" "${SERVERS[*]} ${OPTIONS[--fenced]:-}"; then
+      die 78 "${voter} was a voting member when the backup was taken, but is not in this bundle's inventory" \
+        "use a current bundle; or, if ${voter} is off for good, add --fenced ${voter}"
+    fi
+  done
+}
+
+require_local_data() {
+  local fingerprint
+  if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+  if ! grep -aqsF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
+    die_with_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
+  fi
+  require_free_space etcd 3 # a copy, the snapshot and the restored data
+}
+
+report_backup_loss() {
+  local created age own_revision="${REVISION_OF["${HOST}"]}"
+  created=$(jq -r .created "${SCRATCH}/backup/manifest.json")
+  age=$(get_age "${created}")
+  info "Data loss: every Control Plane change after revision ${BACKUP_REVISION} (backup age: ${age}). Postgres data is not rolled back"
+  if [[ "${own_revision}" != 'unknown' ]] && ((own_revision > BACKUP_REVISION)); then
+    warn "this host's etcd is running with newer data (revision ${own_revision}), which will be set aside"
+  fi
+}
+
+# Exits because this host's data cannot be used, and lists the other sources.
+die_with_backups() {
+  local problem="$1"
+  local backups revision created path age best=''
+  backups=$(list_backups)
+  while IFS=$'\t' read -r revision created path; do
+    if [[ -z "${path}" ]]; then continue; fi
+    age=$(get_age "${created}")
+    info "Backup: revision ${revision}, age ${age}: ${path}"
+    if [[ -z "${best}" ]]; then printf -v best '%q' "${path}"; fi
+  done <<<"${backups}"
+  if [[ -n "${BACKUP_FILE:-}" ]]; then
+    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
+  fi
+  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
+  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best:-FILE}"
+}
+
+# Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
+prepare_snapshot() {
+  local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision=''
+  EXIT_HOOKS+=(remove_working_copies)
+  remove_working_copies
+  run mkdir -p -- "${RUN_DIR}"
+  if [[ "${SOURCE}" == 'local' ]]; then
+    salvage_snapshot "${candidate}"
+    if ! revision=$(get_snapshot_revision "${candidate}"); then die_with_backups 'the snapshot of etcd/ is damaged'; fi
+  fi
+  if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
+    run rm -f -- "${candidate}"
+    run extract_snapshot "${BACKUP_FILE}" "${candidate}"
+    origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
+  fi
+  require_highest_revision "${revision}"
+  if [[ "${SOURCE}" == 'local' ]]; then report_salvage_loss "${revision}"; fi
+
+  # Whatever an earlier attempt derived from its snapshot is now out of date.
+  if has_marker id; then run rm -f -- plan-recovery/seal; fi
+  run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
+  run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"
+  run write_file "${RUN_DIR}/revision" <<<"${revision}"
+  run write_file "${RUN_DIR}/source" <<<"${origin}"
+}
+
+remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}"/saving.db*; }
+
+# Installs the credentials from the opened backup. Differing ones are set aside.
+install_credentials() {
+  local name archived installed
+  record_machine_id
+  for name in certificates generated.config.json; do
+    archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
+    if installed=$(get_checksums "${name}") && [[ "${installed}" == "${archived}" ]]; then continue; fi
+    set_aside "${name}"
+    copy_atomically "${CREDENTIALS_DIR}/${name}" "${name}"
+  done
+  install_missing_files "${CREDENTIALS_DIR}/files"
+}
+
+get_checksums() {
+  local path="$1"
+  find "${path}" -type f -exec sha256sum -- '{}' + 2>/dev/null | sort
+}
+
+# Copies the files of a tree to the same paths below /, unless they exist.
+install_missing_files() {
+  local tree="$1"
+  local paths path
+  if [[ ! -d "${tree}" ]]; then return; fi
+  paths=$(find "${tree}" -type f -printf '/%P\n')
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
+    run install -D -m 600 -- "${tree}${path}" "${path}"
+    info "Installed ${path} from the backup"
+  done <<<"${paths}"
+}
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then
+    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  fi
+}
+
+# Prints how long ago a Unix time was, such as "3 h 12 min".
+get_age() {
+  local epoch="$1"
+  local now
+  now=$(date +%s)
+  if [[ "${epoch}" =~ ^[0-9]+$ ]] && ((epoch <= now)); then
+    echo "$(((now - epoch) / 3600)) h $(((now - epoch) / 60 % 60)) min"
+  else
+    echo unknown
+  fi
+}
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires version 3.6 of the named etcd tools: the Control Plane cannot read data that etcd 3.7 has opened.
+require_etcd_tools() {
+  local name argument version
+  local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
+    if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
+    version=$(command "${name}" "${argument}" 2>&1) || true
+    if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
+      die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
+    fi
+  done
+}
+
+# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
+# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now reported=''
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+load_docker_info() { DOCKER_INFO=$(docker info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+    id=$(docker ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+get_service_names() { docker service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# Prints all nodes as a JSON array.
+get_nodes() {
+  local listing
+  local -a ids
+  listing=$(docker node ls --quiet)
+  mapfile -t ids <<<"${listing}"
+  docker node inspect "${ids[@]}"
+}
+
+probe_swarm_leader() {
+  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+}
+
+# Prints those of the hosts that have a service. That of a removed host may have been deleted.
+get_deployed_hosts() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+  done
+}
+
+scale_down_hosts() {
+  local deployed host
+  local -a scales=()
+  deployed=$(get_deployed_hosts "$@")
+  for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
+  if ((${#scales[@]} > 0)); then run docker service scale --detach "${scales[@]}"; fi
+}
+
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Pins a service to the node of a replacement machine, and drops the node that it replaces.
+pin_service() {
+  local service="$1" node="$2"
+  local old_node constraints constraint
+  local -a changes=()
+  old_node=$(get_pinned_node "${service}")
+  if [[ "${old_node}" == "${node}" ]]; then return; fi
+  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
+  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
+    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
+      changes+=(--constraint-rm "${constraint}")
+    fi
+  done <<<"${constraints}"
+  run docker service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
+  if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
+    run docker_once node demote "${old_node}" || true
+    run docker_once node rm --force "${old_node}" || true
+  fi
+}
+
+# Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive or create.
+assess_swarm() {
+  local node_state
+  load_docker_info
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'inactive' ]]; then
+    SWARM_ACTION='create'
+    require_stack_source 'this machine is not in a Swarm'
+    return
+  fi
+  require_swarm_manager
+  SWARM_ACTION=$(get_swarm_action)
+  if [[ "${SWARM_ACTION}" == 'revive' ]]; then
+    require_no_autolock
+    warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
+  else
+    require_no_foreign_mark
+    require_own_service
+  fi
+}
+
+require_swarm_manager() {
+  local node_state is_manager error
+  local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  is_manager=$(get_docker_info .Swarm.ControlAvailable)
+  error=$(get_docker_info .Swarm.Error)
+  case "${node_state}:${is_manager}" in
+    active:true | pending:true) ;;
+    locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    pending:*)
+      die 75 'this machine is still connecting to its Swarm' \
+        "run this script again in a minute. If no manager is left: ${start_over}"
+      ;;
+    active:*)
+      die 78 'this machine is a Swarm worker' \
+        "on a manager: docker node promote. If no manager is left: ${start_over}"
+      ;;
+    *)
+      die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
+        "systemctl restart docker. If that does not help: ${start_over}"
+      ;;
   esac
 }
 
-# swarm_is_lost: yes, if the managers that are on are too few to elect a leader | no. Docker cannot tell: for half a
-# minute after a loss it answers as if it had one.
-swarm_is_lost() {
-  local at others on all word='leader'
-  others=$(docker info --format \
-    '{{range .Swarm.RemoteManagers}}{{if ne .NodeID $.Swarm.NodeID}}{{println .Addr}}{{end}}{{end}}')
-  on=$(for at in ${others}; do (! is_open "${at}" || echo "${at}") & done; wait)
-  on=$(wc -w <<<"${on}")
-  all=$(wc -w <<<"${others}")
-  ((all > 0)) || word=$(read_leader)
-  if ((on < (all + 1) / 2)) || [[ "${word}" == 'none' ]]; then
-    echo yes
+# Counts the managers, because for half a minute after losing quorum Docker answers as if it had a leader.
+get_swarm_action() {
+  local listing reachable leader
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening 2 "${other_managers[@]}" | wc -l)
+  if ((${#other_managers[@]} == 0)); then
+    leader=$(probe_swarm_leader)
+    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
+  elif ((2 * (reachable + 1) <= ${#other_managers[@]} + 1)); then
+    echo revive
   else
-    await 30 'leader' "a leader of the Swarm: ${on} of its ${all} other managers are on" read_leader
-    echo no
+    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${#other_managers[@]} other managers up" \
+      elected probe_swarm_leader
+    echo keep
   fi
 }
 
-read_leader() { if timeout -k 3 30 docker node ls >/dev/null 2>&1; then echo leader; else echo none; fi; }
-
-# swarm_options ADDRESS: the options with which a lost Swarm was made. Nothing, if there is none, or it is not lost.
-swarm_options() {
-  local root
-  root=$(docker info --format '{{.Swarm.LocalNodeState}}')
-  [[ "${root}" == 'inactive' ]] || root=$(swarm_is_lost)
-  [[ "${root}" == 'yes' ]] || return 0
-  root=$(docker info --format '{{.DockerRootDir}}')
-  # Docker leaves an autolocked Swarm instead, and removes every container of this machine.
-  ! grep -q ENCRYPTED "${root}/swarm/certificates/swarm-node.key" || stop 'this Swarm is autolocked' \
-    'start most of its managers, run docker swarm update --autolock=false, then run this again'
-  jq -r --arg address "$1" 'def option(name; value): select((value // "") | . != "" and . != 0)
-    | name, (value | tostring);
-    option("--advertise-addr"; (.AdvertiseAddr // "" | if . == "" then $address else . end)),
-    option("--data-path-addr"; .DataPathAddr), option("--data-path-port"; .DataPathPort)' \
-    "${root}/swarm/docker-state.json"
+# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
+require_no_autolock() {
+  local docker_root
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
+    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
+      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
+  elif grep -q ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    die 78 'this Swarm is autolocked, so it cannot be revived' \
+      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+  fi
 }
 
-# begin_run: PLAN-1 is the first recovery with this plan. After phase 4 has run, the next one begins. Every other
-# recovery must be over: what it has set aside may be the only complete data.
-begin_run() {
-  local number="${option[--incident]:-1}" run mode marks node
-  S="plan-recovery/${PLAN}-${number}"
-  while [[ -e "${S}/started" || -e "${S}/undone" ]]; do number=$((number + 1)) S="plan-recovery/${PLAN}-${number}"; done
-  mode=$(jq -r '.etcd_mode // "server"' generated.config.json)
-  for run in plan-recovery/*/; do
-    if [[ ! -e "${run}before/etcd" || "${run}" == "${S}/" || "${run}" == *.undone* ]]; then continue; fi
-    # Phase 4 has started this host, or it was cleared, and has come back.
-    if [[ -e "${run}started" ]]; then continue; fi
-    if [[ -e "${run}cleared" && -e etcd/member/wal && "${mode}" != 'client' ]]; then continue; fi
-    stop "${DATA}/${run} is of a recovery that has not ended" 'go on with its scripts, or go back with its undo/'
+require_no_foreign_mark() {
+  local own_node marks
+  own_node=$(get_docker_info .Swarm.NodeID)
+  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
+  if [[ -n "${marks}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${marks}" \
+      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
+  fi
+}
+
+require_own_service() {
+  local existing
+  existing=$(get_service_names)
+  if has_marker deploying || ! is_listed "${SERVICE}" "${existing}"; then
+    SWARM_ACTION='create'
+    require_stack_source "the Swarm has no complete stack with service ${SERVICE}"
+  fi
+}
+
+# Makes this machine the only manager, with the network settings that it had.
+revive_swarm() {
+  local docker_root address listing
+  local -a settings
+  docker_root=$(get_docker_info .DockerRootDir)
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  listing=$(jq -r --arg address "${address}" 'with_entries(select(.value | IN("", 0, "0.0.0.0:2377") | not))
+    | {"--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address), "--listen-addr": .ListenAddr,
+       "--data-path-addr": .DataPathAddr, "--data-path-port": .DataPathPort}
+    | to_entries[] | select(.value) | .key, .value' "${docker_root}/swarm/docker-state.json")
+  mapfile -t settings <<<"${listing}"
+  run docker swarm init --force-new-cluster "${settings[@]}"
+  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
+  load_docker_info
+}
+
+# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
+# address from which it reaches a server.
+get_advertise_address() {
+  local address ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    for ip_address in $(get_ip_addresses "${address}" || true); do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+      fi
+      return
+    done
   done
-  marks=$(timeout 20 docker node ls --quiet 2>/dev/null) || return 0
-  # shellcheck disable=SC2086  # one word for each node
-  marks=$(timeout 20 docker node inspect ${marks} \
-    --format '{{.ID}} {{with index .Spec.Labels "plan.recovery"}}{{.}}{{end}}')
-  node=$(docker info --format '{{.Swarm.NodeID}}')
-  marks=$(awk -v own="${node}" 'NF == 2 && $1 != own' <<<"${marks}")
-  [[ -z "${marks}" ]] || stop "another host of this Swarm is being recovered: ${marks}" \
-    'go on with its bundle; if that is over, docker node update --label-rm plan.recovery NODE'
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
 }
 
-# write_seal: what phase 1 has proved, for phases 2 to 4. It is written last of all.
-write_seal() {
-  local up boot data old='etcd'
-  [[ ! -e "${S}/before/etcd" ]] || old="${S}/before/etcd"
-  data=$(print_of "${old}")
-  read -r up _ </proc/uptime
-  read -r boot </proc/sys/kernel/random/boot_id
-  printf '%s\n' "plan ${PLAN}" "run ${S##*/}" "boot ${boot}" "up ${up%.*}" "data ${data}" >plan-recovery/seal.new
-  awk -v own="${HOST}" '$1 != own && $2 == "running" { print "ran", $1 }' <<<"${members}" >>plan-recovery/seal.new
-  sync -- plan-recovery/seal.new
-  mv -T -- plan-recovery/seal.new plan-recovery/seal
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# print_of ETCD: a digest that a rename keeps, and that a write, a copy or a missing file changes.
-print_of() { (find "$1/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true) | sort | sha256sum; }
+get_stop_command() { echo "docker service scale --detach ${SERVICE}=0"; }
 
-# start_etcd SECONDS DIRECTORY ENDPOINT OPTION...: stock etcd 3.6 on DIRECTORY, with the limits of the Control
-# Plane, until end_etcd or the end of this script.
-start_etcd() {
-  local word newest
-  etcd --data-dir "$2" "${@:4}" --trusted-ca-file certificates/ca.crt \
-    --cert-file certificates/etcd-server.crt --key-file certificates/etcd-server.key \
-    --peer-client-cert-auth --peer-trusted-ca-file certificates/ca.crt \
-    --peer-cert-file certificates/etcd-server.crt --peer-key-file certificates/etcd-server.key \
-    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760 \
-    --heartbeat-interval 20 --election-timeout 200 >"${S}/etcd.log" 2>&1 &
-  etcd="$!"
-  export ETCDCTL_ENDPOINTS="$3"
-  await "$1" 'yes|ended' "an answer of etcd, whose log is ${S}/etcd.log" etcd_answers
-  if [[ -d "/proc/${etcd}" ]]; then return; fi
-  # After a power cut the database can be older than the newest raft snapshots. Without them etcd reads its log.
-  newest=$(find "$2/member/snap" -name '*.snap' | sort | tail -n 1)
-  word=$(sed -nE 's/^panic: //p; s/.*"level":"(panic|fatal)".*"msg":"([^"]*)".*"error":"([^"]*).*/\2, \3/p' \
-    "${S}/etcd.log" | sed -n 1p)
-  [[ -n "${word}" ]] || stop 'etcd has ended, and did not say why' "read ${DATA}/${S}/etcd.log"
-  [[ -n "${newest}" && "${word}" == *snapshot* ]] || stop "etcd cannot use $2: ${word}" "read ${DATA}/${S}/etcd.log"
-  say "etcd refuses $2: ${word}. It is started again without ${newest##*/}"
-  mv -- "${newest}" "${newest}.aside"
-  start_etcd "$@"
-}
-
-etcd_answers() {
-  if [[ ! -d "/proc/${etcd}" ]]; then
-    echo ended
-  elif timeout 10 etcdctl --dial-timeout 8s --command-timeout 8s get plan-recovery >/dev/null 2>&1; then
-    echo yes
+# Requires the inventory's data directory and API port: on other ports, a healthy cluster looks like a lost one.
+require_service_as_planned() {
+  local container sources port
+  local fix='correct the inventory, and compile again'
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then return; fi
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if ! has_data_dir_among "${sources}"; then
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"
+  fi
+  port=$(jq -r '.Config.Env[] | capture("^PGEDGE_HTTP__PORT=(?<port>.*)").port' <<<"${container}")
+  if [[ -n "${port}" && "${port}" != "${API_URL##*:}" ]]; then
+    die 78 "${SERVICE} serves its API on port ${port}, not ${API_URL##*:}" "${fix}"
   fi
 }
 
-# end_etcd: it is crash-safe, and with watchers it takes 7 s to end on TERM.
-end_etcd() {
-  kill -KILL "${etcd}"
-  wait "${etcd}" 2>/dev/null || true
-  etcd=''
+has_data_dir_among() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}")
+  while IFS= read -r source; do
+    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
 }
 
-read_revision() { # FILE
+# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
+stop_service() {
+  run docker service scale --detach "${SERVICE}=0"
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
+  kill_containers
+}
+
+# While Swarm replaces a task, it can miss that the service was scaled down, and would start the task 5 s later.
+cancel_tasks() {
+  local tasks
+  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
+  if [[ -z "${tasks}" ]]; then
+    echo stopped
+  else
+    run docker_once service scale --detach "${SERVICE}=0"
+    echo scheduled
+  fi
+}
+
+# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+kill_containers() {
+  local containers id
+  containers=$(get_containers)
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
+}
+
+# The mark tells other hosts that a recovery is in progress. It is a node label.
+set_recovery_mark() {
+  local node
+  node=$(get_docker_info .Swarm.NodeID)
+  run docker node update --availability active --label-add "plan.recovery=${RUN_DIR##*/}" "${node}"
+}
+
+require_stack_source() {
+  local reason="$1"
+  local file
+  file=$(get_stack_file)
+  find_stack_source "${file}"
+  if [[ ! -s "${STACK_SOURCE}" ]]; then
+    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${file}, then run this script again"
+  elif grep -qE '^[^#]*[^$#][$](\{\w+\}|[A-Za-z_])' -- "${STACK_SOURCE}"; then
+    die 78 'the stack file uses environment variables, which this script does not inherit' \
+      "save it with their values as ${file}, then run this script again"
+  fi
+}
+
+# Sets STACK_SOURCE to the stack file on this machine, or else the one in the restored or the latest backup.
+find_stack_source() {
+  local file="$1"
+  local backups latest
+  for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
+    if [[ -s "${STACK_SOURCE}" ]]; then return; fi
+  done
+  backups=$(list_backups)
+  IFS=$'\t' read -r _ _ latest <<<"${backups}"
+  if [[ "${latest}" == *.tar ]]; then
+    mkdir -- "${SCRATCH}/latest"
+    open_backup "${latest}" "${SCRATCH}/latest"
+    STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
+  fi
+}
+
+get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
+
+# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that none
+# starts before its data is in place.
+create_swarm() {
+  local node_state address node stack_file
+  stack_file=$(get_stack_file)
+  if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
+  set_marker deploying
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'inactive' ]]; then
+    address=$(get_advertise_address)
+    run docker_once swarm init --advertise-addr "${address}"
+  fi
+  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  run docker node update --availability drain "${node}"
+  run deploy_stack "${stack_file}"
+  scale_down_hosts "${HOSTS[@]}"
+  pin_service "${SERVICE}" "${node}"
+  run touch -- plan-recovery/new-swarm
+  run rm -- "${RUN_DIR}/deploying"
+}
+
+# Docker 20.10 needs a version line, and there may be no registry. Relative paths start at the file's directory.
+deploy_stack() (
+  local file="$1"
   local text
-  text=$(timeout 600 etcdutl snapshot status -w json -- "$1" | jq -r '"\(.revision) \(.totalKey)"')
-  say "The snapshot has revision ${text% *} and ${text#* } keys"
-  printf '%s\n' "${text% *}"
-}
+  text=$(<"${file}")
+  if ! grep -qE '^(version| *\{? *"version") *:' <<<"${text}"; then text+=$'\nversion: "3.8"'; fi
+  cd -- "${file%/*}/"
+  with_timeout "${DEADLINE_SWARM}" 'docker' stack deploy --resolve-image never --compose-file - "${STACK}" <<<"${text}"
+)
 
-# ---- frame: the same in every script
+# ---- runtime: the same in every script
 
-say() { # to the terminal and, once all checks have passed, to plan-recovery/log
-  printf '%(%T)T  %s\n' -1 "$1" >&3 || true # a reader that ends, such as less, stops nothing
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "$1" >>"${log}" || true
-} 2>/dev/null
-step() { say "== $1"; }
-run() { # COMMAND...: makes a change. Nothing else does.
-  local shown
-  printf -v shown '%q ' "$@"
-  say "run: ${shown}"
-  "$@" >"${words}" 2>&1
-}
-stop() { # WHAT REMEDY [STATUS]
-  say "STOP: $1"
-  say "  do: $2"
-  exit "${3:-78}"
-}
-failed() { # STATUS COMMAND: a command has failed. What ended with 64 to 78 has said why.
-  if (($1 < 64 || $1 > 78)); then
-    say "FAILED: ${2%%$'\n'*}"
-    tail -n 20 -- "${words}" >&3 2>/dev/null || true
-    say '  do: fix the cause shown above, then run this script again; it continues'
-    exit 70
+# Announces a step and calls its function. A dry run only lists it.
+step() {
+  local title="$1"
+  shift
+  log "== ${title}"
+  if is_dry_run; then
+    print_line "  ${title}"
+  else
+    print_line "${title}"
+    "$@"
   fi
-  exit "$1"
-}
-ended() { # STATUS: leaves no process and no secret
-  [[ -z "${etcd}" ]] || kill -KILL "${etcd}" || true
-  rm -rf -- "${words}"*
-  printf '%(%F %T%z)T  %s  exit status %s\n' -1 "${SELF##*/}" "$(($1 == 70 ? 1 : $1))" >>"${log}"
-  exit "$(($1 == 70 ? 1 : $1))"
-} 2>/dev/null
-done_already() {
-  say "Done already. Next: ${NEXT}"
-  exit 0
-}
-# await SECONDS WORDS WHAT PROBE...: repeats PROBE until it prints one of WORDS (yes|ended).
-await() {
-  local seen i
-  for ((i = 0; i < $1; i++)); do
-    seen=$("${@:4}") || seen='no answer'
-    if [[ "${seen}" =~ ^($2)$ ]]; then return; fi
-    ((i % 10)) || say "Waiting for $3 (${i} s of $1 s): ${seen:-nothing}"
-    if ((i < 5)); then sleep 0.2; else sleep 1; fi # most come at once
-  done
-  stop "Timed out after $1 s waiting for $3: ${seen:-nothing}, not ${2:-nothing}" \
-    'run this script again to go on waiting' 75
 }
 
-# For a minute after it has lost managers, a Swarm answers late, or with an error. A probe of await asks
-# once, with timeout.
-docker() {
-  local try
-  for try in {1..8}; do
-    if timeout -k 3 30 docker "$@" 2>"${words}.docker"; then return; fi
-    if grep -qiE 'no such|not found' -- "${words}.docker"; then break; fi
-    say "Docker does not answer: docker $1 ${2:-}, try ${try} of 8"
-    sleep 4
-  done
-  try=$(tail -n 1 -- "${words}.docker")
-  stop "docker $1 ${2:-}: ${try}" 'see docker info, then run this again; if Docker hangs, systemctl restart docker' 75
+# Logs and runs a command that changes something. Its output is shown only if it fails.
+run() {
+  local running_command # read by report_failure
+  printf -v running_command '%q ' "$@"
+  debug "run: ${running_command% }"
+  "$@" >"${SCRATCH}/output" 2>&1
 }
-ask() { # CURL_OPTION... URL: the body, or nothing
-  timeout -k 3 8 curl -q -s --globoff --noproxy '*' --connect-timeout 2 --max-time 5 "${API_TLS[@]}" "$@" || true
+
+is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
+
+# Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
+report_failure() {
+  local status="$1" line="$2"
+  local failed_command="${running_command:-}" output
+  if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if [[ -n "${failed_command}" ]]; then
+    output=$(tail -n 20 -- "${SCRATCH}/output")
+    if [[ -n "${output}" ]]; then info "${output}"; fi
+  elif [[ -n "${etcd_request:-}" ]]; then
+    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
+  else
+    failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
+  fi
+  die 1 "command failed with status ${status}: ${failed_command% }" \
+    "correct the cause, then run this script again: bash ${COMMAND_LINE}"
 }
-etcdctl() { timeout -k 3 60 etcdctl --dial-timeout 30s --command-timeout 30s "$@"; } # a busy host logs in slowly
+
+report_interrupt() {
+  local status="$1"
+  info "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  exit "${status}"
+}
+
+# Leaves no process and no secret behind, however the script exits.
+clean_up() {
+  local status="$1"
+  local hook pid
+  trap - ERR
+  set +e
+  if ((status == 70)); then status=1; fi # see `die`
+  for pid in $(jobs -p); do kill "${pid}"; done
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  log "exit status ${status}"
+  rm -rf -- "${SCRATCH:?}"
+  exit "${status}"
+} 2>/dev/null
+
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
+# outlives a killed script keeps the next run out.
+enter_data_dir() {
+  local directory
+  directory=$(get_existing_parent "${DATA_DIR}")
+  exec {LOCK_FD}<"${directory}"
+  if ! flock --timeout 10 "${LOCK_FD}"; then
+    die 75 'another recovery script, or a tool that it started, is running on this machine' \
+      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+  fi
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    mkdir -- "${directory}"
+  fi
+  cd -P -- "${directory}"
+}
+
+# Nothing is written to disk until the preflight checks have passed.
+start_log() {
+  local given_options="$1"
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -p -- "${DATA_DIR}"
+    enter_data_dir
+  fi
+  mkdir -p -- plan-recovery
+  LOG_FILE="${DATA_DIR}/plan-recovery/log"
+  log "All checks passed: ${given_options}"
+  cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
+}
 
 main() {
-  local place="${DATA}" given="$*"
-  exec 3>&1
-  trap 'failed "$?" "${BASH_COMMAND}"' ERR
-  trap 'ended "$?"' EXIT
-  trap '' HUP PIPE # a terminal that is closed stops nothing
-  while (($# > 0)); do
-    [[ " --help --apply --incident ${OPTIONS} " == *" $1 "* ]] || stop "there is no option $1" 'see --help' 64
-    case "$1" in
-      --help) sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}" && exit 0 ;;
-      --apply) apply='apply' ;;
-      --drop* | --remove) option["$1"]='yes' ;;
-      *)
-        [[ -n "${2:-}" ]] || stop "$1 needs a value" 'see --help' 64
-        [[ "$1 $2" =~ ^(--(swarm|connect).*|--incident\ [1-9][0-9]*|--(fenced|also|release)\ [A-Za-z0-9._,-]+)$ ]] \
-          || stop "$1 cannot be $2" 'see --help' 64
-        option["$1"]+="${option["$1"]:+,}$2"
-        shift
-        ;;
-    esac
-    shift
-  done
-  ((EUID == 0)) || stop 'not root' "sudo bash ${SELF}" 77
-  until [[ -d "${place}" ]]; do place="${place%/*}" place="${place:-/}"; done # a new machine has none yet
-  cd -- "${place}"
-  # Children inherit the lock, so a tool that outlives a killed script keeps the next run out.
-  exec {lock}<.
-  flock --timeout 10 "${lock}" || stop 'another recovery script runs here' "fuser -v ${place} shows it" 75
-  say "${SELF##*/} on ${HOSTNAME}: ${apply:-look}"
-  prove
-  if [[ -z "${apply}" ]]; then
-    say 'All checks passed. With --apply it runs:'
-    sed -n '/^change() {/,/^}/p' -- "${SELF}" >&3
+  parse_options "$@"
+  printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
+  COMMAND_LINE="${COMMAND_LINE# }"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
+
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
+  LOG_FILE="${SCRATCH}/log"
+  trap 'clean_up "$?"' EXIT
+  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_interrupt 130' INT
+  trap 'report_interrupt 143' TERM
+  trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
+
+  if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_commands flock
+  enter_data_dir
+  use_bundled_tools
+  preflight
+
+  if is_dry_run; then
+    info 'Preflight checks passed. With --apply, this script will:'
+    apply
+    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
     exit 3
   fi
-  mkdir -p -- "${DATA}/plan-recovery"
-  log="${DATA}/plan-recovery/log"
-  say "All checks passed: ${given}"
-  change
-  [[ -z "${S}" ]] || run touch -- "${S}/${SELF##*/}.done"
-  say "Done. Next: ${NEXT}"
+  start_log "$*"
+  apply
+  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
+  info "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail
-shopt -s inherit_errexit || exit 69 # bash 4.4
+shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
+exec 3>&1
 SELF=$(realpath -- "$0")
-# shellcheck disable=SC2034  # not every script uses all of them
-apply='' etcd='' members='' S='' log='/dev/null' words="/dev/shm/plan.$$" # what the last command said, in memory
-declare -A option=([--fenced]='')
+RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
+EXIT_HOOKS=()         # functions that are called with the exit status
+declare -A OPTIONS=() # the command line, by flag
 main "$@"

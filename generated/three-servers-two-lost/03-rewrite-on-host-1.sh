@@ -1,341 +1,1118 @@
 #!/usr/bin/env bash
-# 03-rewrite-on-host-1.sh: prove that host-1 is the only voter, and end all old logins (guide, phase 3)
+# 03-rewrite-on-host-1.sh: verify that host-1 is the only voting member, and invalidate old etcd auth tokens (phase 3)
 #
-# Run the next script at once after it: databases wait for it.
+# Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1), after 02-restore-on-host-1.sh.
+# Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
-# Plan acme-host-1-f8fdf3b0bc76 of cluster acme. Run it as root on host-1 (192.168.104.1), after 02-restore-on-host-1.sh.
-# Without --apply it only checks, and prints its page. If it is interrupted, run it again: it continues.
-# Exit status: 0 done or nothing to do, 1 failed, 3 looked and there is work, 64 usage, 69 a tool or service
-# is missing, 75 busy: run it again, 77 not root, 78 refused. The reason is in the last lines.
+# Runs a temporary etcd on the restored data. Run the next script straight after it: databases are waiting for etcd.
+#
+# Options:
+#   --apply   make the changes
+#   --incident N   act only on recovery number N
+#   --verbose   also print every command; plan-recovery/log always has them
+#
+# Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
+# tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 
-# It starts again with an environment of its own: no proxy, DOCKER_*, ETCD*, function, alias or trace of
-# the caller has an effect. A copy with Windows line ends, or piped into bash, ends here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again as it is, and run: bash FILE'; exit 64; } #
-if [ "${CLEAN:-}" != "$$" ]; then # sh can read this
-  POSIXLY_CORRECT=1 # now no function can take the place of exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm DOCKER_CONFIG=/nonexistent \
-    DOCKER_HOST='unix:///var/run/docker.sock' \
-    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' bash -p "$0" "$@"
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
-readonly PLAN='acme-host-1-f8fdf3b0bc76'
-readonly DATA='/data/pgedge/control-plane'
 readonly HOST='host-1'
-readonly FIRST='01-prepare-on-host-1.sh'
-readonly AFTER='02-restore-on-host-1.sh'
+readonly ADDRESS='192.168.104.1'
+readonly MACHINE_ID=''
+readonly DATA_DIR='/data/pgedge/control-plane'
+readonly SERVICE='control-plane_host-1'
+readonly -a OTHER_SERVERS=('host-2' 'host-3')
+readonly PREPARE_SCRIPT='01-prepare-on-host-1.sh'
+readonly PREVIOUS_SCRIPT='02-restore-on-host-1.sh'
+readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
 readonly NEXT='04-start-on-host-1.sh, here on host-1'
-readonly -a OTHERS=(
-  'host-2 http://192.168.104.2:3000 https://192.168.104.2:2379 https://192.168.104.2:2380'
-  'host-3 http://192.168.104.3:3000 https://192.168.104.3:2379 https://192.168.104.3:2380'
-)
+readonly PLAN='acme-host-1-06c4b23ddce6'
+readonly RECOVERY_ETCD='https://192.168.104.1:2379'
+readonly OWNER='reference'
+readonly DEADLINE_STOP='60'
+readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
+readonly DEADLINE_FRESH='90'
+readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
-readonly OPTIONS=''
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+readonly -A API_URL_OF=(
+  ['host-1']='http://192.168.104.1:3000'
+  ['host-2']='http://192.168.104.2:3000'
+  ['host-3']='http://192.168.104.3:3000'
+)
+readonly -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
+)
+readonly -A PEER_URL_OF=(
+  ['host-1']='https://192.168.104.1:2380'
+  ['host-2']='https://192.168.104.2:2380'
+  ['host-3']='https://192.168.104.3:2380'
+)
+readonly -A SERVICE_OF=(
+  ['host-1']='control-plane_host-1'
+  ['host-2']='control-plane_host-2'
+  ['host-3']='control-plane_host-3'
+)
+readonly -a BUNDLED_TOOLS=()
+readonly IRREVERSIBLE=''
+readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='')
 
-# ---- page: all checks, then all commands. Only a line with `run` changes something.
+# ---- main: the preflight checks, then the steps. Every change goes through `run`.
 
-prove() {
-  seal_holds # quorum loss, machine, data, snapshot, tools: proved in phase 1, and unchanged since
-  log_in
-  is_stopped 'control-plane_host-1'
-  others_quiet
+preflight() {
+  load_checkpoint
+  exit_if_done
+  require_own_host
+  require_etcd_tools 'etcd' 'etcdctl'
+  require_valid_checkpoint
+  require_previous_phase
+  require_no_rival_recovery
+  require_no_other_cluster
 }
 
-change() {
-  # A login from before the restore is refused from now on, because tokens are of another kind. So
-  # databases that survived log in again, and can write. Otherwise they stay read-only for months.
-  # Other members are on loopback: no old one can connect.
-  step '3.2 Rewrite the membership, and let databases that survived log in again'
-  head -c 64 /dev/urandom >"${words}.key"
-  run start_etcd 60 etcd 'https://192.168.104.1:2379' --name 'host-1' --force-new-cluster \
-    --listen-client-urls 'https://192.168.104.1:2379' --advertise-client-urls 'https://192.168.104.1:2379' \
-    --listen-peer-urls 'https://127.0.0.1:32380' \
-    --auth-token "jwt,sign-method=HS256,priv-key=${words}.key,ttl=10m"
-  is_only_voter
-  end_alarm
-  [[ ! -e "${S}/old-logins" ]] || run sleep 12
-  run end_etcd
-
-  step '3.3 Set the owner again'
-  run own_as 'reference' etcd
-}
-# ---- what the page calls
-
-# log_in: from here on etcdctl has the certificate, the user and the password of this host.
-log_in() {
-  ETCDCTL_USER=$(jq -er '"\(.etcd_username):\(.etcd_password // error("it has no password"))"' \
-    generated.config.json 2>"${words}") || stop "generated.config.json: $(<"${words}")" \
-    'restore it from a backup of this host'
-  export ETCDCTL_USER ETCDCTL_CACERT=certificates/ca.crt \
-    ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
-}
-
-# is_plain: what is renamed later are directories and files of one writable file system.
-is_plain() {
-  local text path
-  local -a own=(etcd certificates generated.config.json)
-  text=$(find "${own[@]}" -type l 2>/dev/null || true)
-  text+=$(awk -v here="${PWD}/" 'index($5, here) && $5 !~ /\/instances/ { print $5 }' /proc/self/mountinfo)
-  [[ -z "${text}" ]] || stop "a link or a mount: ${text//$'\n'/ }" 'put what it leads to into its place'
-  for path in . "${own[@]}"; do
-    [[ ! -e "${path}" || -w "${path}" ]] || stop "${DATA}/${path} is read-only" 'see findmnt and lsattr'
-  done
-}
-
-# others_quiet: no other server host serves a cluster, or has an etcd with a leader.
-others_quiet() {
-  local line answers
-  # shellcheck disable=SC2086  # four words
-  answers=$(for line in "${OTHERS[@]}"; do name_leader ${line} & done; wait)
-  [[ -z "${answers}" ]] || stop "${answers//$'\n'/ }: it has a leader or serves a cluster" \
-    'never run two: stop one of them; if the other one is right, run undo/ here'
-}
-
-# One that serves takes a connection at once, and it is tried at two ports.
-name_leader() { # HOST API ETCD_CLIENT _
-  local text
-  text=$(
-    ask --connect-timeout 1 --max-time 2 -o /dev/null -w 'status %{http_code}' "$2/v1/hosts" &
-    ask --connect-timeout 1 --cacert certificates/ca.crt --cert certificates/etcd-user.crt \
-      --key certificates/etcd-user.key "$3/health?exclude=NOSPACE&exclude=CORRUPT" &
-    wait
-  )
-  case "${text}" in *'status 200'* | *'"health":"true"'*) printf '%s\n' "$1" ;; *) ;; esac
-}
-
-read_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=$1"; }
-
-read_leader() { if timeout -k 3 30 docker node ls >/dev/null 2>&1; then echo leader; else echo none; fi; }
-
-# seal_holds: what phase 1 has proved holds for this plan, for this boot of this machine, for an hour, and while
-# no process has written to the data of before.
-seal_holds() {
-  local key value up old='etcd' db again="run ${FIRST} again; it keeps what is done"
-  local -A seal=()
-  [[ -s "${DATA}/plan-recovery/seal" ]] || stop 'phase 1 has not ended on this machine' "run ${FIRST} first"
-  while read -r key value; do seal["${key}"]="${value}"; done <plan-recovery/seal
-  S="plan-recovery/${seal[run]}"
-  [[ "${seal[plan]}" == "${PLAN}" ]] || stop 'phase 1 was run from another bundle' "${again}"
-  [[ ! -e "${S}/${SELF##*/}.done" ]] || { say "After a new loss, begin with ${FIRST}" && done_already; }
-  read -r value </proc/sys/kernel/random/boot_id
-  [[ "${seal[boot]}" == "${value}" ]] || stop 'this machine has restarted since phase 1' "${again}"
-  read -r up _ </proc/uptime
-  ((${up%.*} - seal[up] < 3600)) || stop 'phase 1 ended more than an hour ago' "${again}"
-  [[ "${AFTER}" == "${FIRST}" || -e "${S}/${AFTER}.done" ]] || stop "${AFTER} has not ended" 'run it first'
-  [[ ! -e "${S}/before/etcd" ]] || old="${S}/before/etcd"
-  if [[ -e "${old}/member/snap/db" ]]; then
-    # etcd locks its database. This script holds that lock until it ends, so no etcd can start on it.
-    exec {db}<"${old}/member/snap/db"
-    flock --timeout 15 "${db}" || stop 'a process uses the database of this host' \
-      "fuser -v ${old}/member/snap/db shows it; stop what started it, then run this again"
+apply() {
+  step "3.2 Start a temporary etcd, and verify that ${HOST} is the only voting member" start_restored_etcd
+  if has_marker old-logins; then
+    step '3.2 Give running databases 12 s to log in again' run sleep 12
   fi
-  value=$(print_of "${old}")
-  [[ "${seal[data]}" == "${value}" ]] || stop "the etcd in ${old} has run since phase 1" "${again}"
-  value=$(read_leader)
-  [[ "${value}" == 'leader' ]] || stop 'the Swarm has no leader' "${again}" 75
-  is_plain
+  step '3.3 Stop the temporary etcd, and set the owner again' stop_restored_etcd
 }
 
-# print_of ETCD: a digest that a rename keeps, and that a write, a copy or a missing file changes.
-print_of() { (find "$1/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true) | sort | sha256sum; }
-
-# is_stopped SERVICE: it is at 0, and this machine has no container of it.
-is_stopped() {
-  local scale running
-  scale=$(docker service inspect --format '{{.Spec.Mode.Replicated.Replicas}}' "$1")
-  running=$(read_containers "$1")
-  [[ "${scale} ${running}" == '0 ' ]] || stop "$1 is at ${scale}, its container: ${running:-gone}" \
-    "docker service scale --detach $1=0, then run this script again"
-}
-
-# start_etcd SECONDS DIRECTORY ENDPOINT OPTION...: stock etcd 3.6 on DIRECTORY, with the limits of the Control
-# Plane, until end_etcd or the end of this script.
-start_etcd() {
-  local word newest
-  etcd --data-dir "$2" "${@:4}" --trusted-ca-file certificates/ca.crt \
-    --cert-file certificates/etcd-server.crt --key-file certificates/etcd-server.key \
-    --peer-client-cert-auth --peer-trusted-ca-file certificates/ca.crt \
-    --peer-cert-file certificates/etcd-server.crt --peer-key-file certificates/etcd-server.key \
-    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760 \
-    --heartbeat-interval 20 --election-timeout 200 >"${S}/etcd.log" 2>&1 &
-  etcd="$!"
-  export ETCDCTL_ENDPOINTS="$3"
-  await "$1" 'yes|ended' "an answer of etcd, whose log is ${S}/etcd.log" etcd_answers
-  if [[ -d "/proc/${etcd}" ]]; then return; fi
-  # After a power cut the database can be older than the newest raft snapshots. Without them etcd reads its log.
-  newest=$(find "$2/member/snap" -name '*.snap' | sort | tail -n 1)
-  word=$(sed -nE 's/^panic: //p; s/.*"level":"(panic|fatal)".*"msg":"([^"]*)".*"error":"([^"]*).*/\2, \3/p' \
-    "${S}/etcd.log" | sed -n 1p)
-  [[ -n "${word}" ]] || stop 'etcd has ended, and did not say why' "read ${DATA}/${S}/etcd.log"
-  [[ -n "${newest}" && "${word}" == *snapshot* ]] || stop "etcd cannot use $2: ${word}" "read ${DATA}/${S}/etcd.log"
-  say "etcd refuses $2: ${word}. It is started again without ${newest##*/}"
-  mv -- "${newest}" "${newest}.aside"
-  start_etcd "$@"
-}
-
-etcd_answers() {
-  if [[ ! -d "/proc/${etcd}" ]]; then
-    echo ended
-  elif timeout 10 etcdctl --dial-timeout 8s --command-timeout 8s get plan-recovery >/dev/null 2>&1; then
-    echo yes
+start_restored_etcd() {
+  local failure
+  # An old auth token holds a raft index that the restored etcd would wait months to reach, leaving databases
+  # read-only. With JWT tokens it rejects them at once, and clients log in again. Like the Control Plane, it listens
+  # on all interfaces.
+  local -a arguments=("https://0.0.0.0:${RECOVERY_ETCD##*:}" "${RECOVERY_ETCD}"
+    --auth-token "jwt,sign-method=HS256,priv-key=${SCRATCH}/jwt.key,ttl=10m")
+  head -c 64 /dev/urandom >"${SCRATCH}/jwt.key"
+  if ! start_temporary_etcd etcd "${arguments[@]}" --force-new-cluster; then
+    failure=$(get_etcd_failure)
+    die 78 "etcd exited on the restored data: ${failure:-it reported no error}" \
+      "check ${DATA_DIR}/${RUN_DIR}/etcd.log, then run this script again, or roll back with ${UNDO_SCRIPT}"
   fi
+  require_only_voter
+  clear_space_alarm
+  # The snapshot may hold the ID of an earlier recovery, which returning hosts must not act on.
+  run etcdctl del plan-recovery
 }
 
-# end_etcd: it is crash-safe, and with watchers it takes 7 s to end on TERM.
-end_etcd() {
-  kill -KILL "${etcd}"
-  wait "${etcd}" 2>/dev/null || true
-  etcd=''
-}
-
-# end_alarm: a full database comes back with its alarm, and the Control Plane would never answer.
-end_alarm() {
-  local text
-  text=$(etcdctl alarm list)
-  if [[ "${text}" == *NOSPACE* ]]; then
-    run etcdctl --command-timeout 30m defrag
+# A full database is restored with its alarm, and the Control Plane would never start.
+clear_space_alarm() {
+  local alarms
+  alarms=$(etcdctl alarm list)
+  if [[ "${alarms}" == *NOSPACE* ]]; then
+    info 'etcd had reached its quota: defragmenting it and disarming the alarm'
+    run etcdctl_within "${DEADLINE_TRANSFER}" defrag
     run etcdctl alarm disarm
   fi
 }
 
-read_voters() { etcdctl member list | awk -F ', *' '$2 == "started" && $NF == "false" { print $3 }' | sort; }
+stop_restored_etcd() {
+  stop_temporary_etcd
+  set_owner etcd
+}
 
-# is_only_voter: the other members of before are gone.
-is_only_voter() {
+# ---- functions
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
+load_checkpoint() {
+  local key value
+  declare -gA CHECKPOINT=()
+  if [[ ! -s plan-recovery/seal ]]; then
+    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
+  fi
+  while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
+  if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
+    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+  fi
+  RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
+  if is_abandoned || ! has_marker id; then
+    die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  debug "Continuing recovery ${RECOVERY_ID}"
+  require_matching_incident
+}
+
+# The checkpoint is valid for one hour, on the same boot, while the original data is unchanged.
+require_valid_checkpoint() {
+  local uptime original digest
+  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  uptime=$(get_uptime)
+  if [[ "${CHECKPOINT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 'this machine has rebooted since phase 1' "${fix}"
+  elif ((uptime - CHECKPOINT[up] >= 3600)); then
+    die 78 'the phase 1 checkpoint is more than an hour old' "${fix}"
+  fi
+
+  require_service_stopped
+  original=$(get_original_data_dir)
+  lock_etcd_database "${original}/member/snap/db"
+  digest=$(get_data_digest "${original}")
+  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then
+    die 78 "the data in ${original} has changed since phase 1" "${fix}"
+  fi
+  require_renamable_data
+}
+
+# Holds etcd's own file lock until the script exits, so that no etcd can start on this database.
+lock_etcd_database() {
+  local file="$1"
+  local descriptor
+  if [[ ! -e "${file}" ]]; then return; fi
+  exec {descriptor}<"${file}"
+  if ! flock --timeout "${DEADLINE_STOP}" "${descriptor}"; then
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
+  fi
+}
+
+require_previous_phase() {
+  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
+    die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
+  fi
+  if ! is_data_set_aside; then
+    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
+  elif [[ ! -d etcd/member/wal ]]; then
+    die 78 'the restored etcd/ is missing or incomplete' \
+      "roll back with ${UNDO_SCRIPT}, then run ${PREPARE_SCRIPT} again"
+  fi
+}
+
+# If a survivor of phase 1 has gone silent and this recovery did not stop it, someone else may be recovering it.
+require_no_rival_recovery() {
+  local host
+  for host in ${CHECKPOINT[survivors]}; do
+    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
+      'running|held' probe_survivor "${host}"; then
+      die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
+    fi
+  done
+}
+
+probe_survivor() {
+  local host="$1"
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
+}
+
+# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+get_existing_parent() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+# Data is set aside by renaming, which is atomic only within one writable file system.
+require_renamable_data() {
+  local path obstacles
+  local -a renamed=(etcd certificates generated.config.json)
+  obstacles=$(
+    find "${renamed[@]}" -type l 2>/dev/null || true
+    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
+    get_obstructing_mounts
+  )
+  if [[ -n "${obstacles}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+      'replace it with a real directory or file holding the same data'
+  fi
+  for path in . "${renamed[@]}"; do
+    if [[ -e "${path}" && ! -w "${path}" ]]; then
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+    fi
+  done
+}
+
+# Databases and backups may have disks of their own.
+get_obstructing_mounts() {
+  local escaped mount_point
+  while read -r _ _ _ _ escaped _; do
+    printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
+    case "${mount_point#"${PWD}/"}" in
+      etcd | etcd/* | certificates | certificates/* | generated.config.json | plan-recovery)
+        printf '%s\n' "${mount_point#"${PWD}/"}"
+        ;;
+      *) ;;
+    esac
+  done </proc/self/mountinfo
+}
+
+# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
+get_data_digest() {
+  local directory="$1"
+  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
+}
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints where the etcd directory from before this recovery is now.
+get_original_data_dir() {
+  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
+set_owner() {
+  local directory="$1"
+  local original
+  original=$(get_original_data_dir)
+  if [[ "${OWNER}" != 'reference' ]]; then
+    run chown -R "${OWNER}" -- "${directory}"
+  elif [[ -e "${original}" ]]; then
+    run chown -R --reference="${original}" -- "${directory}"
+    run chmod --reference="${original}" -- "${directory}"
+    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
+  fi
+}
+
+etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+require_only_voter() {
   local voters
-  voters=$(read_voters)
-  [[ "${voters}" == "${HOST}" ]] || stop "the voters are ${voters//$'\n'/ }, and not ${HOST} alone" \
-    "run ${FIRST} again"
-}
-
-# own_as OWNER DIRECTORY: `reference` is the owner, mode and label that etcd/ has.
-own_as() {
-  local old='etcd'
-  [[ ! -e "${S}/before/etcd" ]] || old="${S}/before/etcd"
-  if [[ "$1" != 'reference' ]]; then
-    chown -R "$1" -- "$2"
-  elif [[ -e "${old}" ]]; then
-    chown -R --reference="${old}" -- "$2"
-    chmod --reference="${old}" -- "$2"
-    [[ ! -e /sys/fs/selinux/enforce ]] || chcon -R --reference="${old}" -- "$2"
+  voters=$(get_voters)
+  if [[ "${voters}" != "${HOST}" ]]; then
+    die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
+      "roll back with ${UNDO_SCRIPT}, then start again with ${PREPARE_SCRIPT}"
   fi
 }
 
-# ---- frame: the same in every script
-
-say() { # to the terminal and, once all checks have passed, to plan-recovery/log
-  printf '%(%T)T  %s\n' -1 "$1" >&3 || true # a reader that ends, such as less, stops nothing
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "$1" >>"${log}" || true
-} 2>/dev/null
-step() { say "== $1"; }
-run() { # COMMAND...: makes a change. Nothing else does.
-  local shown
-  printf -v shown '%q ' "$@"
-  say "run: ${shown}"
-  "$@" >"${words}" 2>&1
-}
-stop() { # WHAT REMEDY [STATUS]
-  say "STOP: $1"
-  say "  do: $2"
-  exit "${3:-78}"
-}
-failed() { # STATUS COMMAND: a command has failed. What ended with 64 to 78 has said why.
-  if (($1 < 64 || $1 > 78)); then
-    say "FAILED: ${2%%$'\n'*}"
-    tail -n 20 -- "${words}" >&3 2>/dev/null || true
-    say '  do: fix the cause shown above, then run this script again; it continues'
-    exit 70
+# Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
+# loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
+start_temporary_etcd() {
+  local directory="$1" listen_url="$2" client_url="$3"
+  local certificates="${ETCDCTL_CACERT%/*}" megabytes
+  local -a arguments=(
+    --data-dir "${directory}" --name "${HOST}" "${@:4}"
+    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
+    --listen-peer-urls 'https://127.0.0.1:32380'
+    --trusted-ca-file "${certificates}/ca.crt"
+    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
+    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
+    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
+    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
+    --heartbeat-interval 20 --election-timeout 200
+  )
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
+  debug "run: etcd ${arguments[*]}"
+  etcd "${arguments[@]}" >"${RUN_DIR}/etcd.log" 2>&1 &
+  ETCD_PID="$!"
+  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
+  export ETCDCTL_ENDPOINTS="${client_url}"
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${RUN_DIR}/etcd.log" \
+    'ready|exited|denied' probe_temporary_etcd
+  if [[ "${LAST_STATE}" == 'denied' ]]; then
+    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
+      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
   fi
-  exit "$1"
+  [[ "${LAST_STATE}" == 'ready' ]]
 }
-ended() { # STATUS: leaves no process and no secret
-  [[ -z "${etcd}" ]] || kill -KILL "${etcd}" || true
-  rm -rf -- "${words}"*
-  printf '%(%F %T%z)T  %s  exit status %s\n' -1 "${SELF##*/}" "$(($1 == 70 ? 1 : $1))" >>"${log}"
-  exit "$(($1 == 70 ? 1 : $1))"
+
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within 8 get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    echo unknown
+  fi
+}
+
+# etcdctl has no exit status for this.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Prints the first fatal error in the log of the temporary etcd, if there is one.
+get_etcd_failure() {
+  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${RUN_DIR}/etcd.log"
+}
+
+# etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.
+stop_temporary_etcd() {
+  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
+  kill -KILL "${ETCD_PID}" || true
+  wait "${ETCD_PID}" || true
+  ETCD_PID=''
 } 2>/dev/null
-done_already() {
-  say "Done already. Next: ${NEXT}"
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+probe_server() {
+  local host="$1"
+  local address api_url client_url peer_url listening
+  for address in ${ADDRESSES_OF["${host}"]}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
+    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='unknown' voters revision
+  has_leader=$(probe_leader "${client_url}")
+  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local answers answer host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if (($# == 0)); then return; fi
+  answers=$(
+    for host in "$@"; do
+      {
+        answer=$(probe_server "${host}") || answer='unknown'
+        echo "${host} ${answer}"
+      } &
+    done
+    wait
+  )
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+# Prints the surveyed servers that are in a state, apart from this host.
+get_other_servers_in() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# Prints the IP addresses of a host name or address.
+get_ip_addresses() {
+  local address="$1"
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+    printf '%s\n' "${address}"
+  else
+    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+  fi
+}
+
+has_address() {
+  local address="$1"
+  local ip_address route
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Prints a URL with another address in it.
+get_url_at() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+}
+
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening() (
+  local seconds="$1"
+  local endpoint
+  for endpoint in "${@:2}"; do
+    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
+  done
+  wait
+)
+
+# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+http_request() {
+  local seconds="$1"
+  with_timeout "$((seconds + 3))" \
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
+require_no_other_cluster() {
+  local revision
+  require_no_leader "${OTHER_SERVERS[@]}"
+  require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
+  if ! has_marker started; then
+    revision=$(<"${RUN_DIR}/revision")
+    require_highest_revision "${revision}"
+  fi
+}
+
+# Surveys the servers, and exits if one has a leader or might have one.
+require_no_leader() {
+  local host
+  survey_servers "$@"
+  if is_one_of unknown "${STATE_OF[@]}"; then
+    sleep 2 # a server may be starting or stopping right now
+    survey_servers "$@"
+  fi
+  for host in "$@"; do
+    if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
+    if has_marker id; then
+      die 78 "${host} has a leader: continuing would cause split brain" \
+        "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
+    fi
+    die 78 "${host} has a leader: quorum is not lost" \
+      "start the hosts that are down. If ${host} was recovered, run the recover.sh of its bundle here"
+  done
+  for host in "$@"; do
+    if [[ "${STATE_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+        "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+    fi
+  done
+}
+
+# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+require_no_majority() {
+  local fix="$1"
+  local voters
+  local -a lists=()
+  for voters in "${VOTERS_OF[@]}"; do
+    if [[ -n "${voters}" ]]; then lists+=("${voters}"); fi
+  done
+  for voters in "${lists[@]:-${SERVERS[*]}}"; do require_minority_of "${voters}" "${fix}"; done
+}
+
+# Counts the voters in a list that can run, and sets TALLY.
+require_minority_of() {
+  local list="$1" fix="$2"
+  local voter quorum
+  local -a members available=()
+  IFS=', ' read -ra members <<<"${list}"
+  for voter in "${members[@]}"; do
+    if [[ "${voter}" == '(unstarted)' ]]; then continue; fi
+    require_known_server "${voter}"
+    if is_one_of "${STATE_OF["${voter}"]:-}" running startable; then available+=("${voter}"); fi
+  done
+  quorum=$((${#members[@]} / 2 + 1))
+  TALLY="${#available[@]} of ${#members[@]} voting members can run, ${quorum} required"
+  if ((${#available[@]} >= quorum)); then die 78 "${available[*]} can elect a leader: ${TALLY}" "${fix}"; fi
+}
+
+# A server that this bundle does not know cannot be probed, fenced or kept stopped.
+require_known_server() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory and compile again'
+  fi
+}
+
+# Exits if another running server has, or might have, newer data than this revision.
+require_highest_revision() {
+  local revision="$1"
+  local host first=''
+  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
+  for host in $(get_other_servers_in running); do
+    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "could not read the revision of ${host}, which may have newer data" \
+        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+    elif ((${REVISION_OF["${host}"]} > revision)); then
+      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
+        "${first}recover on ${host} with its bundle; or, to give up those changes, power ${host} off and fence it"
+    fi
+  done
+}
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+is_abandoned() { has_marker undone || has_marker superseded; }
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
   exit 0
 }
-# await SECONDS WORDS WHAT PROBE...: repeats PROBE until it prints one of WORDS (yes|ended).
-await() {
-  local seen i
-  for ((i = 0; i < $1; i++)); do
-    seen=$("${@:4}") || seen='no answer'
-    if [[ "${seen}" =~ ^($2)$ ]]; then return; fi
-    ((i % 10)) || say "Waiting for $3 (${i} s of $1 s): ${seen:-nothing}"
-    if ((i < 5)); then sleep 0.2; else sleep 1; fi # most come at once
-  done
-  stop "Timed out after $1 s waiting for $3: ${seen:-nothing}, not ${2:-nothing}" \
-    'run this script again to go on waiting' 75
+
+exit_if_done() {
+  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
 }
 
-# For a minute after it has lost managers, a Swarm answers late, or with an error. A probe of await asks
-# once, with timeout.
-docker() {
-  local try
-  for try in {1..8}; do
-    if timeout -k 3 30 docker "$@" 2>"${words}.docker"; then return; fi
-    if grep -qiE 'no such|not found' -- "${words}.docker"; then break; fi
-    say "Docker does not answer: docker $1 ${2:-}, try ${try} of 8"
-    sleep 4
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
   done
-  try=$(tail -n 1 -- "${words}.docker")
-  stop "docker $1 ${2:-}: ${try}" 'see docker info, then run this again; if Docker hangs, systemctl restart docker' 75
 }
-ask() { # CURL_OPTION... URL: the body, or nothing
-  timeout -k 3 8 curl -q -s --globoff --noproxy '*' --connect-timeout 2 --max-time 5 "${API_TLS[@]}" "$@" || true
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then
+    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  fi
 }
-etcdctl() { timeout -k 3 60 etcdctl --dial-timeout 30s --command-timeout 30s "$@"; } # a busy host logs in slowly
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires version 3.6 of the named etcd tools: the Control Plane cannot read data that etcd 3.7 has opened.
+require_etcd_tools() {
+  local name argument version
+  local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
+    if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
+    version=$(command "${name}" "${argument}" 2>&1) || true
+    if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
+      die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
+    fi
+  done
+}
+
+# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
+# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now reported=''
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+probe_swarm_leader() {
+  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+}
+
+# Prints the state of the node that a service runs on: ready, down or unknown.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
+  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+  fi
+  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+} 2>/dev/null
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+require_service_stopped() {
+  local replicas state
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die 75 'the Swarm has no leader, or Docker does not answer' \
+      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  fi
+  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
+  state=$(get_service_state)
+  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
+    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
+      "docker service scale --detach ${SERVICE}=0, then run this script again"
+  fi
+}
+
+# Prints `held` if this Swarm controls another host, and so keeps its Control Plane stopped.
+probe_remote_hold() {
+  local host="$1"
+  local node_state
+  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
+  if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
+}
+
+# ---- runtime: the same in every script
+
+# Announces a step and calls its function. A dry run only lists it.
+step() {
+  local title="$1"
+  shift
+  log "== ${title}"
+  if is_dry_run; then
+    print_line "  ${title}"
+  else
+    print_line "${title}"
+    "$@"
+  fi
+}
+
+# Logs and runs a command that changes something. Its output is shown only if it fails.
+run() {
+  local running_command # read by report_failure
+  printf -v running_command '%q ' "$@"
+  debug "run: ${running_command% }"
+  "$@" >"${SCRATCH}/output" 2>&1
+}
+
+is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
+
+# Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
+report_failure() {
+  local status="$1" line="$2"
+  local failed_command="${running_command:-}" output
+  if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if [[ -n "${failed_command}" ]]; then
+    output=$(tail -n 20 -- "${SCRATCH}/output")
+    if [[ -n "${output}" ]]; then info "${output}"; fi
+  elif [[ -n "${etcd_request:-}" ]]; then
+    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
+  else
+    failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
+  fi
+  die 1 "command failed with status ${status}: ${failed_command% }" \
+    "correct the cause, then run this script again: bash ${COMMAND_LINE}"
+}
+
+report_interrupt() {
+  local status="$1"
+  info "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  exit "${status}"
+}
+
+# Leaves no process and no secret behind, however the script exits.
+clean_up() {
+  local status="$1"
+  local hook pid
+  trap - ERR
+  set +e
+  if ((status == 70)); then status=1; fi # see `die`
+  for pid in $(jobs -p); do kill "${pid}"; done
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  log "exit status ${status}"
+  rm -rf -- "${SCRATCH:?}"
+  exit "${status}"
+} 2>/dev/null
+
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
+# outlives a killed script keeps the next run out.
+enter_data_dir() {
+  local directory
+  directory=$(get_existing_parent "${DATA_DIR}")
+  exec {LOCK_FD}<"${directory}"
+  if ! flock --timeout 10 "${LOCK_FD}"; then
+    die 75 'another recovery script, or a tool that it started, is running on this machine' \
+      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+  fi
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    mkdir -- "${directory}"
+  fi
+  cd -P -- "${directory}"
+}
+
+# Nothing is written to disk until the preflight checks have passed.
+start_log() {
+  local given_options="$1"
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -p -- "${DATA_DIR}"
+    enter_data_dir
+  fi
+  mkdir -p -- plan-recovery
+  LOG_FILE="${DATA_DIR}/plan-recovery/log"
+  log "All checks passed: ${given_options}"
+  cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
+}
 
 main() {
-  local place="${DATA}" given="$*"
-  exec 3>&1
-  trap 'failed "$?" "${BASH_COMMAND}"' ERR
-  trap 'ended "$?"' EXIT
-  trap '' HUP PIPE # a terminal that is closed stops nothing
-  while (($# > 0)); do
-    [[ " --help --apply --incident ${OPTIONS} " == *" $1 "* ]] || stop "there is no option $1" 'see --help' 64
-    case "$1" in
-      --help) sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}" && exit 0 ;;
-      --apply) apply='apply' ;;
-      --drop* | --remove) option["$1"]='yes' ;;
-      *)
-        [[ -n "${2:-}" ]] || stop "$1 needs a value" 'see --help' 64
-        [[ "$1 $2" =~ ^(--(swarm|connect).*|--incident\ [1-9][0-9]*|--(fenced|also|release)\ [A-Za-z0-9._,-]+)$ ]] \
-          || stop "$1 cannot be $2" 'see --help' 64
-        option["$1"]+="${option["$1"]:+,}$2"
-        shift
-        ;;
-    esac
-    shift
-  done
-  ((EUID == 0)) || stop 'not root' "sudo bash ${SELF}" 77
-  until [[ -d "${place}" ]]; do place="${place%/*}" place="${place:-/}"; done # a new machine has none yet
-  cd -- "${place}"
-  # Children inherit the lock, so a tool that outlives a killed script keeps the next run out.
-  exec {lock}<.
-  flock --timeout 10 "${lock}" || stop 'another recovery script runs here' "fuser -v ${place} shows it" 75
-  say "${SELF##*/} on ${HOSTNAME}: ${apply:-look}"
-  prove
-  if [[ -z "${apply}" ]]; then
-    say 'All checks passed. With --apply it runs:'
-    sed -n '/^change() {/,/^}/p' -- "${SELF}" >&3
+  parse_options "$@"
+  printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
+  COMMAND_LINE="${COMMAND_LINE# }"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
+
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
+  LOG_FILE="${SCRATCH}/log"
+  trap 'clean_up "$?"' EXIT
+  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_interrupt 130' INT
+  trap 'report_interrupt 143' TERM
+  trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
+
+  if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_commands flock
+  enter_data_dir
+  use_bundled_tools
+  preflight
+
+  if is_dry_run; then
+    info 'Preflight checks passed. With --apply, this script will:'
+    apply
+    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
     exit 3
   fi
-  mkdir -p -- "${DATA}/plan-recovery"
-  log="${DATA}/plan-recovery/log"
-  say "All checks passed: ${given}"
-  change
-  [[ -z "${S}" ]] || run touch -- "${S}/${SELF##*/}.done"
-  say "Done. Next: ${NEXT}"
+  start_log "$*"
+  apply
+  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
+  info "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail
-shopt -s inherit_errexit || exit 69 # bash 4.4
+shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
+exec 3>&1
 SELF=$(realpath -- "$0")
-# shellcheck disable=SC2034  # not every script uses all of them
-apply='' etcd='' members='' S='' log='/dev/null' words="/dev/shm/plan.$$" # what the last command said, in memory
-declare -A option=([--fenced]='')
+RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
+EXIT_HOOKS=()         # functions that are called with the exit status
+declare -A OPTIONS=() # the command line, by flag
 main "$@"

@@ -1,336 +1,1578 @@
 #!/usr/bin/env bash
-# 07-verify-on-host-1.sh: restart every host, and prove that all of them serve (guide, phase 8)
+# 07-verify-on-host-1.sh: restart the servers, and verify every host, member and database (phase 8)
 #
-# It can be run again at any time, and says what is left to do.
+# Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1), after 06-reattach-on-host-3.sh.
+# Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
-# Plan acme-host-1-f8fdf3b0bc76 of cluster acme. Run it as root on host-1 (192.168.104.1), after 06-reattach-on-host-3.sh.
-# Without --apply it only checks, and prints its page. If it is interrupted, run it again: it continues.
-# Exit status: 0 done or nothing to do, 1 failed, 3 looked and there is work, 64 usage, 69 a tool or service
-# is missing, 75 busy: run it again, 77 not root, 78 refused. The reason is in the last lines.
+# Run it again at any time: it verifies again, and reports what is left to do.
+#
+# Options:
+#   --apply   make the changes
+#   --incident N   act only on recovery number N
+#   --verbose   also print every command; plan-recovery/log always has them
+#
+# Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
+# tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 
-# It starts again with an environment of its own: no proxy, DOCKER_*, ETCD*, function, alias or trace of
-# the caller has an effect. A copy with Windows line ends, or piped into bash, ends here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again as it is, and run: bash FILE'; exit 64; } #
-if [ "${CLEAN:-}" != "$$" ]; then # sh can read this
-  POSIXLY_CORRECT=1 # now no function can take the place of exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm DOCKER_CONFIG=/nonexistent \
-    DOCKER_HOST='unix:///var/run/docker.sock' \
-    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' bash -p "$0" "$@"
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
-readonly PLAN='acme-host-1-f8fdf3b0bc76'
-readonly DATA='/data/pgedge/control-plane'
 readonly HOST='host-1'
-readonly SERVICE='control-plane_host-1'
-readonly FIRST='01-prepare-on-host-1.sh'
-readonly START='04-start-on-host-1.sh'
-readonly NEXT='nothing. Save a snapshot now (before/), and keep plan-recovery/ until you are sure'
-readonly INSTEAD='run 01-prepare-on-host-1.sh first'
+readonly ADDRESS='192.168.104.1'
+readonly MACHINE_ID=''
+readonly DATA_DIR='/data/pgedge/control-plane'
+readonly -a OTHER_SERVERS=('host-2' 'host-3')
+readonly NEXT='take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data'
+readonly REJOIN_ADVICE='restore the credentials of host-1 from a backup archive'
+readonly PLAN='acme-host-1-06c4b23ddce6'
+readonly RECOVERY_HOST='host-1'
+readonly RECOVERY_API='http://192.168.104.1:3000'
+readonly RECOVERY_ETCD='https://192.168.104.1:2379'
+readonly STACK='control-plane'
+readonly STACK_FILE=''
+readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
+readonly DEADLINE_API='180'
+readonly DEADLINE_FRESH='90'
 readonly -a API_TLS=()
-readonly OPTIONS=''
+readonly -a HOSTS=('host-1' 'host-2' 'host-3')
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -a CLIENTS=()
+readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+readonly -A API_URL_OF=(
+  ['host-1']='http://192.168.104.1:3000'
+  ['host-2']='http://192.168.104.2:3000'
+  ['host-3']='http://192.168.104.3:3000'
+)
+readonly -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
+)
+readonly -A PEER_URL_OF=(
+  ['host-1']='https://192.168.104.1:2380'
+  ['host-2']='https://192.168.104.2:2380'
+  ['host-3']='https://192.168.104.3:2380'
+)
+readonly -A SERVICE_OF=(
+  ['host-1']='control-plane_host-1'
+  ['host-2']='control-plane_host-2'
+  ['host-3']='control-plane_host-3'
+)
+readonly -a BUNDLED_TOOLS=()
+readonly IRREVERSIBLE=''
+readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='')
 
-# ---- page: all checks, then all commands. Only a line with `run` changes something.
+# ---- main: the preflight checks, then the steps. Every change goes through `run`.
 
-prove() {
-  is_host 'host-1' '192.168.104.1'
-  is_recovered 'https://192.168.104.1:2379'
-  all_back 'http://192.168.104.1:3000' 'host-2' 'host-3'
-}
-
-change() {
-  local voters
-  # One at a time, and never one of two voters: without it the other one stops.
-  step '8.1 Restart the server hosts, one after the other'
-  voters=$(read_voters | wc -l)
-  if ((voters == 2)); then
-    say 'Only two vote, so none is restarted. Keep plan-recovery/, and run this script again when a third one votes'
-  else
-    run restart_host 'host-2' 'control-plane_host-2' 'http://192.168.104.1:3000'
-    run restart_host 'host-3' 'control-plane_host-3' 'http://192.168.104.1:3000'
-    run restart_host 'host-1' 'control-plane_host-1' 'http://192.168.104.1:3000'
+preflight() {
+  require_own_host
+  require_restored_cluster
+  load_host_entries
+  load_voters
+  require_no_old_cluster
+  require_hosts_back
+  require_healthy_voters
+  require_swarm_leader
+  select_restarts 'rolling'
+  assess_stack_file
+  if ((${#RESTARTS[@]} > 0)) || is_corrected_stack_pending; then return; fi
+  if has_marker "${SELF##*/}.done"; then
+    verify_cluster
+    report_result
+    exit_already_done
   fi
-
-  step '8.2 Verify every host, 8.3 every database, 8.4 every member'
-  await 90 'well' 'the hosts' read_hosts 'http://192.168.104.1:3000'
-  await 120 'well' 'the databases' read_databases 'http://192.168.104.1:3000' "${S}/failed-before"
-  say_moved 'http://192.168.104.1:3000'
-  say_voters 3
-
-  step '8.4 End the recovery'
-  run end_mark
-  ((voters != 2)) || S='' # no mark that this is done
-}
-# ---- what the page calls
-
-# is_host HOST ADDRESS: the data directory is that host's own, and this machine has its address.
-is_host() {
-  [[ "${PWD}" -ef "${DATA}" ]] || stop "this machine has no ${DATA}" "run this script on $1 ($2)"
-  log_in
-  [[ "${ETCDCTL_USER%%:*}" == "host-$1" ]] \
-    || stop "${DATA} belongs to ${ETCDCTL_USER%%:*}" "run this script on $1 ($2)"
-  has_address "$2"
-  is_plain
 }
 
-has_address() {
-  local text='' address
-  for address in $(getent ahosts "$1" | cut -d ' ' -f 1 | sort -u); do
-    text+=$(ip -o route get "${address}" 2>/dev/null) || true
-  done
-  [[ "${text}" == *'local '* ]] || stop "this machine does not have the address $1 of ${HOST}" \
-    "run this script on ${HOST}; if its address has changed, ip address add $1/PREFIX dev INTERFACE"
+apply() {
+  local host
+  for host in "${RESTARTS[@]}"; do step "8.1 Restart ${host}" restart_hosts "${host}"; done
+  step '8.2, 8.4 Verify every host and every etcd member' verify_cluster
+  # Before the databases, so that a broken one never leaves the recovery open.
+  step '8.4 Close the recovery' close_recovery
+  if is_corrected_stack_pending; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
+  step '8.3 Verify every database' report_result
+  if [[ -e plan-recovery/new-swarm ]]; then
+    step '8.3 Mark the new Swarm as complete' run rm -- plan-recovery/new-swarm
+  fi
 }
 
-# log_in: from here on etcdctl has the certificate, the user and the password of this host.
-log_in() {
-  ETCDCTL_USER=$(jq -er '"\(.etcd_username):\(.etcd_password // error("it has no password"))"' \
-    generated.config.json 2>"${words}") || stop "generated.config.json: $(<"${words}")" \
-    'restore it from a backup of this host'
-  export ETCDCTL_USER ETCDCTL_CACERT=certificates/ca.crt \
-    ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
+load_voters() {
+  local listing
+  listing=$(get_voters)
+  mapfile -t VOTERS <<<"${listing}"
 }
 
-# is_plain: what is renamed later are directories and files of one writable file system.
-is_plain() {
-  local text path
-  local -a own=(etcd certificates generated.config.json)
-  text=$(find "${own[@]}" -type l 2>/dev/null || true)
-  text+=$(awk -v here="${PWD}/" 'index($5, here) && $5 !~ /\/instances/ { print $5 }' /proc/self/mountinfo)
-  [[ -z "${text}" ]] || stop "a link or a mount: ${text//$'\n'/ }" 'put what it leads to into its place'
-  for path in . "${own[@]}"; do
-    [[ ! -e "${path}" || -w "${path}" ]] || stop "${DATA}/${path} is read-only" 'see findmnt and lsattr'
-  done
+require_no_old_cluster() {
+  local serving silent
+  survey_non_members
+  serving=$(get_other_servers_in serving)
+  silent=$(get_other_servers_in unknown)
+  if [[ -n "${serving}" ]]; then
+    die 78 "split brain: the old cluster is running on ${serving}" 'run bash recover.sh there now, or power them off'
+  elif [[ -n "${silent}" ]]; then
+    die 75 "could not tell whether the old cluster is running on ${silent}" \
+      'run bash recover.sh there, or power it off; then run this script again'
+  fi
 }
 
-read_voters() { etcdctl member list | awk -F ', *' '$2 == "started" && $NF == "false" { print $3 }' | sort; }
-
-# is_recovered ENDPOINT: phase 4 wrote the name of the recovery into the etcd that it restored. To read it, this
-# host needs the right CA, a valid certificate, a user of the snapshot and its password.
-is_recovered() {
-  local run text
-  export ETCDCTL_ENDPOINTS="$1"
-  run=$(etcdctl get --print-value-only plan-recovery 2>"${words}") || run='no answer'
-  text=$(grep -ao 'authentication failed\|tls: [^"\\]*' -- "${words}" | tail -n 1) || true
-  [[ -z "${text}" ]] || stop "the cluster refuses this host: ${text}" "correct the clock (date), or ${INSTEAD}"
-  # Killed while it stopped one of two voters, this script finds no quorum: that voter must start.
-  [[ "${run}" != 'no answer' ]] || stop "etcd at $1 does not answer" \
-    "run ${FIRST} to ${START} first; if they have ended: docker service scale --detach ${SERVICE}=1" 75
-  [[ "${run}" == "${PLAN}"-* ]] || stop "the cluster at $1 is not one that this plan restored" \
-    "run ${FIRST} first; if the quorum was never lost, just start the hosts that are down"
-  S="plan-recovery/${run}"
-  [[ "${option[--incident]:-${run##*-}}" == "${run##*-}" ]] || stop "this is recovery ${run}" 'leave out --incident'
-  [[ ! -e "${S}/${SELF##*/}.done" ]] || done_already
-}
-
-say_voters() { # SERVERS: what the number of voters means
-  local voters
-  voters=$(read_voters | wc -l)
-  say "${voters} of $1 server hosts vote, and the loss of $(((voters - 1) / 2)) is tolerated"
-  ((voters != 2)) || say 'TWO VOTERS: if either stops, both stop. Bring the next one back at once'
-}
-
-# read_host HOST API [SINCE]: its state, from a status written after SINCE.
-read_host() {
-  ask "$2/v1/hosts" | jq -r --arg id "$1" --arg since "${3:-}" '.hosts[] | select(.id == $id).status
-    | if .updated_at[:19] > $since then .state else "not written since its start" end'
-}
-
-# read_hosts API [HOST...]: well, or which of these hosts, or of all, are not healthy.
-read_hosts() {
-  ask "$1/v1/hosts" | jq -r --arg of "${*:2}" '[.hosts[] | select(.status.state != "healthy")
-    | select($of == "" or (.id | IN($of | split(" ")[]))) | "\(.id) \(.status.state)"]
-    | if . == [] then "well" else join(", ") end'
-}
-
-# read_databases API FILE: well, or what is not available and had not failed before, as FILE lists it.
-read_databases() {
-  ask "$1/v1/databases" | jq -r --rawfile before "$2" '[.databases // [] | .[] | ., .instances[]?
-    | select(.state != "available" and (.id | inside($before) | not)) | "\(.id) \(.state)"]
-    | if . == [] then "well" else join(", ") end'
-}
-
-# all_back API HOST...: each of them votes, or is a healthy client, or the cluster has no record of it any more.
-all_back() {
-  local host hosts voters
-  voters=$(read_voters)
-  hosts=$(ask "$1/v1/hosts" | jq -r '.hosts[] | "\(.id) \(.etcd_mode // "client") \(.status.state)"')
-  [[ -n "${hosts}" ]] || stop "$1 does not answer" 'run this script again in a minute' 75
-  for host in "${@:2}"; do
-    if [[ $'\n'"${hosts}" != *$'\n'"${host} "* ]]; then
-      say "${host} was removed and has not joined again. Its old data must never start next to this cluster"
-    elif [[ $'\n'"${voters}"$'\n' != *$'\n'"${host}"$'\n'* && $'\n'"${hosts}"$'\n' != *$'\n'"${host} client healthy"$'\n'* ]]; then
-      stop "${host} is not back" "run its script; if it never returns, the one in if-needed/ that removes it"
+require_hosts_back() {
+  local host
+  for host in "${HOSTS[@]}"; do
+    if ! is_registered "${host}"; then
+      info "${host} has been removed, and must never start with its old data. To add it again, run bash recover.sh there"
+    elif is_one_of "${host}" "${SERVERS[@]}" && ! is_one_of "${host}" "${VOTERS[@]}"; then
+      die 78 "${host} has not rejoined" \
+        "on ${host}, run bash recover.sh. Only if its disk is lost for good, run here: bash recover.sh --gone ${host}"
     fi
   done
 }
 
-# free_service SERVICE OPTION...: without what hold_service has added to it.
-free_service() {
-  local delay
-  delay=$(docker service inspect --format '{{with index .Spec.Labels "plan.recovery.env"}}{{.}}{{end}}' "$1")
-  [[ "${delay}" != *s ]] || set -- "$@" --restart-delay "${delay}"
-  docker service update "${@:2}" --detach --env-rm PGEDGE_ETCD_MODE --label-rm plan.recovery.env \
-    --mount-rm /plan-recovery "$1"
-}
-
-read_node() { # SERVICE: the state of the node that it is bound to
-  local node
-  node=$(docker service inspect --format '{{range .Spec.TaskTemplate.Placement.Constraints}}{{println .}}{{end}}' "$1")
-  node=$(sed -nE '/^ *node\.(id|hostname) *==/ { s/.*== *//p; q }' <<<"${node}")
-  docker node inspect --format '{{.Status.State}}' "${node:-self}"
-}
-
-restart_host() { # HOST SERVICE API
-  local since voters
-  voters=$(read_voters)
-  if [[ -e "${S}/restarted.$1" || $'\n'"${voters}"$'\n' != *$'\n'"$1"$'\n'* ]]; then
-    say "$1 is not restarted: it was restarted before, or does not vote"
-    return
+require_healthy_voters() {
+  if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
+    die 75 "${LAST_STATE}" \
+      'start that host, then run this script again. Only if it is lost for good: bash recover.sh --gone HOST'
   fi
-  # After a return Docker can give up. Then the container runs on, and nothing could start it again.
-  await 60 'ready' "the Docker of $1; if it does not come back, there: systemctl restart docker" read_node "$2"
-  since=$(date -u -d '3 seconds' +%FT%T) # until then the old container may write
-  free_service "$2" --force
-  await 120 'healthy' "$1 in the host list" read_host "$1" "$3" "${since}"
-  await 60 "${voters}" 'the voters' read_voters
-  touch -- "${S}/restarted.$1"
 }
 
-end_mark() { # the next recovery is a new one
-  local node
-  node=$(docker info --format '{{.Swarm.NodeID}}')
-  timeout 30 docker node update --label-rm plan.recovery "${node}" || true
+verify_cluster() {
+  local -a registered
+  mapfile -t registered <<<"${REGISTERED_HOSTS}"
+  require_healthy_voters
+  wait_for_healthy_hosts "${registered[@]}"
 }
 
-# say_moved API: databases that have left a host in phase 5. Their Patroni knows only the etcd members of that moment,
-# and finds none if it starts while these are down. An update that changes nothing does not help.
-say_moved() {
-  local file text
-  for file in "${S}/specs/"*; do
-    [[ -e "${file}" ]] || return 0 # no host was removed
-    text=$(ask -f "$1/v1/databases/${file##*/}" | jq -r --slurpfile before "${file}" \
-      'def hosts: [.spec.nodes[].host_ids[]]; ($before[0] | hosts) - hosts | unique | join(" and ")')
-    [[ -z "${text}" ]] || say "Database ${file##*/} has left ${text}. Add a host to it, or update it with \
-?force_update=true: then its Patroni knows all etcd members"
+close_recovery() {
+  clear_recovery_mark
+  if [[ -e plan-recovery/new-swarm ]]; then restore_database_services; fi
+}
+
+report_result() {
+  report_fault_tolerance
+  report_stack_file
+  verify_databases
+}
+
+# ---- functions
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_get /v1/hosts | jq -nce 'input.hosts | arrays' 2>/dev/null; }
+
+# Sets HOST_ENTRIES, for is_registered and get_host_field.
+load_host_entries() {
+  if ! HOST_ENTRIES=$(get_host_entries); then
+    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+wait_for_healthy_hosts() {
+  local now
+  now=$(date +%s)
+  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
+    die 75 "timed out after ${DEADLINE_FRESH} s waiting for healthy hosts: ${LAST_STATE}" \
+      'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
+  fi
+}
+
+# Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
+# must also answer itself, or have reported since the given Unix time.
+probe_hosts() {
+  local since="$1"
+  local statuses host state updated_at reported api_state
+  statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
+  for host in "${@:2}"; do
+    read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
+    if [[ "${state}" != 'healthy' ]]; then
+      echo "${host} is ${state}"
+      return
+    fi
+    if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
+    if [[ "${api_state}" != 'serving' ]]; then
+      echo "${host} has not reported since ${updated_at}"
+      return
+    fi
+  done
+  echo healthy
+}
+
+# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+get_existing_parent() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  sync -- "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  sync -- "${path%/*}"
+}
+
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
+get_databases() {
+  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
+}
+
+list_databases() { get_databases | jq -r '.[].id'; }
+
+get_database() {
+  local database="$1"
+  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
+}
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_stored_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints the database's instances that belong on this host but have no data directory here.
+list_lost_instances() {
+  local database="$1"
+  local instance directory
+  get_database_resources "${database}" \
+    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
+      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
+    | while read -r instance directory; do
+      [[ -d "${directory}" ]] || echo "${instance}"
+    done
+}
+
+# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
+# only the task history tells them apart. An update starts every instance again.
+list_stopped_instances() {
+  local database="$1"
+  api_get "/v1/databases/${database}/tasks" | jq -nr '
+    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update") then []
+      else . end)
+    | unique[]'
+}
+
+# Prints what earlier scripts recorded about a database, or an empty record:
+#   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
+#   voters   the etcd members at the last update, which are the only ones in patroni.yaml
+# The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
+get_removal_record() {
+  local database="$1" database_file="$2"
+  etcdctl get --print-value-only "plan-recovery/removed/${database}" \
+    | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
+      | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
+}
+
+# Prints the databases that are deployed but unknown to the Control Plane.
+list_unknown_databases() {
+  local known deployed
+  known=$(list_databases) || return
+  deployed=$(list_deployed_databases) || return
+  jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
+}
+
+# Prints the database id in each patroni.yaml that exists. Its scope is DATABASE:NODE.
+list_patroni_databases() {
+  local config_files=("$@")
+  local file
+  for file in "${config_files[@]}"; do
+    [[ ! -f "${file}" ]] || sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"
   done
 }
 
-# ---- frame: the same in every script
+describe_created_database() {
+  local database="$1"
+  local stop_advice
+  stop_advice=$(describe_stopping_instances "${database}")
+  echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
+its original id and spec to ${RECOVERY_API}/v1/databases"
+}
 
-say() { # to the terminal and, once all checks have passed, to plan-recovery/log
-  printf '%(%T)T  %s\n' -1 "$1" >&3 || true # a reader that ends, such as less, stops nothing
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "$1" >>"${log}" || true
-} 2>/dev/null
-step() { say "== $1"; }
-run() { # COMMAND...: makes a change. Nothing else does.
-  local shown
-  printf -v shown '%q ' "$@"
-  say "run: ${shown}"
-  "$@" >"${words}" 2>&1
+# The API cannot delete a database whose instances no longer exist, until its resource state stops listing them.
+print_deletion_commands() {
+  local database="$1"
+  local key commands tls_options=''
+  key="$(get_key_root)/resource_state/${database}"
+  ((${#API_TLS[@]} == 0)) || printf -v tls_options '%q ' "${API_TLS[@]}"
+  commands=$(
+    cat <<EOF
+Only if database ${database} was deleted after the backup, run this as root to delete its entry again:
+    cd ${DATA_DIR@Q} && export PATH=${PATH@Q}
+    export ETCDCTL_ENDPOINTS=${ETCDCTL_ENDPOINTS@Q} ETCDCTL_CACERT=certificates/ca.crt
+    export ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
+    export ETCDCTL_USER="\$(jq -r '.etcd_username + ":" + .etcd_password' generated.config.json)"
+    etcdctl get -w json ${key@Q} | jq -r '.kvs[0].value' | base64 -d | gzip -cdf |
+      jq -c '.state.resources |= with_entries(select(.key | test("^monitor|patroni_cluster")))' |
+      etcdctl put ${key@Q}
+    curl ${tls_options}-g -X DELETE '${RECOVERY_API}/v1/databases/${database}?force=true'
+EOF
+  )
+  info "${commands}"
 }
-stop() { # WHAT REMEDY [STATUS]
-  say "STOP: $1"
-  say "  do: $2"
-  exit "${3:-78}"
+
+# Reads a database from standard input and prints its row of the table. Problems fail verification and notes
+# do not. Each argument lists ids, one per line.
+assess_database() {
+  local failed_before="$1" stopped="$2" lost="$3"
+  jq -c --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" --arg host "${HOST}" '
+    def listed($ids): IN(.id; $ids / "\n" | .[]);
+    def running: IN(.state; "available", "backing_up") and (.postgres.version or (.error // "") == "");
+    def excused: (running | not) and (listed($stopped) or listed($failed));
+    def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
+
+    [.instances[]?] as $instances
+    | [.spec.nodes[].name] as $nodes
+    | ($instances | map(select(running and .postgres.role == "primary"))) as $primaries
+    | ($instances | any(.spock.version)) as $spock
+    | [$primaries[] | select($spock) | . as $subscriber
+      | ($primaries[].node_name | select(. != $subscriber.node_name)) as $provider
+      | {$provider, subscriber: .node_name,
+        status: (first(.spock.subscriptions[]? | select(.provider_node == $provider).status) // "missing")}
+    ] as $subscriptions
+    | (.state == "failed" and listed($failed)) as $had_failed
+
+    | def state_problems:
+        # Since Control Plane 0.11, a stopped instance makes its database degraded.
+        select(.state == "available" or $had_failed
+          or (.state == "degraded" and any($instances[]; running | not)) | not)
+        | "the database is \(.state): see GET /v1/databases/\(.id)/tasks";
+      def instance_problems:
+        $instances[] | select(running or excused | not)
+        | if listed($lost) and $primaries != [] then
+            "\(.id) has no data on \($host): mount its disk, or rebuild it with if-needed/re-add-\($host)-on-\($host).sh"
+          elif listed($lost) then "\(.id) has no data on \($host): mount its disk, or restore a database backup"
+          else "\(.id) is \(.state)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)" end;
+      def node_problems:
+        $nodes[] as $node | ($instances | map(select(.node_name == $node))) as $members
+        | ($primaries | map(select(.node_name == $node)) | length) as $count
+        | select($count != 1 and (any($members[]; running) or ($members == [] and ($had_failed | not))))
+        | "\($node) has \($count) primaries: check patronictl list on its hosts";
+      def subscription_problems:
+        $subscriptions[] | select(.status == "replicating" or (.status == "missing" and $had_failed) | not)
+        | "replication from \(.provider) to \(.subscriber) is \(.status): check the Postgres log of \(.subscriber), "
+          + "and see Databases in the runbook";
+      def service_problems:
+        .service_instances[]? | select(.state == "running" or $had_failed | not)
+        | "service \(.service_id) is \(.state): check its log on \(.host_id)";
+
+    {
+      id,
+      primaries: ($primaries | ratio($nodes | length)),
+      replicas: (([.spec.nodes[].host_ids[1:][]] | length) as $total
+        | $instances | map(select(running)) - $primaries | ratio($total)),
+      replication: ($subscriptions | map(select(.status == "replicating"))
+        | ratio(if $spock then $nodes | length | . * (. - 1) else 0 end)),
+      subscriptions: [$subscriptions[].status],
+      down: ($instances != [] and all($instances[]; running or excused | not)),
+      problems: [state_problems, instance_problems, node_problems, subscription_problems, service_problems],
+      notes: [
+        (select($had_failed) | "the database had failed before the recovery"),
+        ($instances[] | select(excused)
+          | if listed($stopped) then "\(.id) was stopped on purpose: start it when you need it"
+            else "\(.id) had failed before the recovery" end)]
+    }'
 }
-failed() { # STATUS COMMAND: a command has failed. What ended with 64 to 78 has said why.
-  if (($1 < 64 || $1 > 78)); then
-    say "FAILED: ${2%%$'\n'*}"
-    tail -n 20 -- "${words}" >&3 2>/dev/null || true
-    say '  do: fix the cause shown above, then run this script again; it continues'
-    exit 70
+
+# Prints the current row of every database. Fails if anything could not be read.
+get_database_rows() {
+  local databases database response stopped lost failed_before=''
+  [[ ! -e "${RUN_DIR}/failed-before" ]] || failed_before=$(<"${RUN_DIR}/failed-before")
+  databases=$(list_databases) || return
+  for database in ${databases}; do
+    response=$(get_database "${database}") || return
+    echo "${response}" >"${SCRATCH}/sampled-${database}.json"
+    stopped='' lost=''
+    if jq -e 'any(.instances[]?; .state != "available")' <<<"${response}" >/dev/null; then
+      stopped=$(list_stopped_instances "${database}") || return
+      lost=$(list_lost_instances "${database}") || return
+    fi
+    assess_database "${failed_before}" "${stopped}" "${lost}" <<<"${response}" || return
+  done
+}
+
+# Reads all samples so far, each an array of rows, and prints the rows to report. A broken subscription shows
+# as replicating whenever its worker restarts, so a database with subscriptions needs 6 good samples in a row,
+# or 12 once one was seen down. Until then it is unconfirmed, and keeps the row of its last bad sample.
+summarize_samples() {
+  jq -sc '[last[].id as $id | map(.[] | select(.id == $id))
+    | (if last.subscriptions == [] then 1 elif any(.[].subscriptions[]; . == "down") then 12 else 6 end) as $needed
+    | .[-$needed:] | map(select(.problems != [])) as $bad
+    | ($bad[-1] // last) + {unconfirmed: (last.problems == [] and ($bad != [] or length < $needed))}]'
+}
+
+# Samples the databases until all are confirmed healthy or the deadline passes, and prints their rows.
+sample_databases() {
+  local samples_file="${SCRATCH}/database-samples" started now rows summary waiting reported=''
+  local -r interval=5 # The Control Plane refreshes an instance's status this often.
+  local -r grace=90   # Lets a database that recovered just before the deadline collect its samples.
+  : >"${samples_file}"
+  started=$(get_uptime)
+  while true; do
+    now=$(get_uptime)
+    if rows=$(get_database_rows 2>/dev/null); then
+      jq -sc . <<<"${rows}" >>"${samples_file}"
+      summary=$(summarize_samples <"${samples_file}")
+      waiting=$(jq -r --argjson left "$((started + DEADLINE_FRESH - now))" \
+        'map(select(.unconfirmed or (.problems != [] and $left > 0)).id) | join(", ")' <<<"${summary}")
+      if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH + grace)); then break; fi
+      [[ "${waiting}" == "${reported}" ]] || info "Watching the instances and subscriptions of ${waiting}"
+      reported="${waiting}"
+    elif ((now - started >= DEADLINE_FRESH)); then
+      die 75 "could not read the databases from ${RECOVERY_API}" \
+        'check the Control Plane log, then run this script again'
+    fi
+    sleep "${interval}"
+  done
+  jq -c '.[] | if .unconfirmed and .problems == []
+    then .problems = ["too few samples to confirm replication"] else . end' \
+    <<<"${summary}"
+}
+
+# Prints what host removals have left to do for a database, one item per line.
+list_database_follow_ups() {
+  local database="$1" voters="$2"
+  local database_file="${SCRATCH}/sampled-${database}.json" repair_file="${DATA_DIR}/plan-recovery/repairs/${database}"
+  get_removal_record "${database}" "${database_file}" \
+    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg host "${HOST}" '
+      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
+      | ($removed[] | "\(.) was removed: once it has joined again, run if-needed/re-add-\(.)-on-\($host).sh"),
+        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
+          | "Patroni does not know etcd member \(.): run if-needed/re-add-\(.)-on-\($host).sh")'
+  if [[ -e "${repair_file}" ]]; then
+    sort -u -- "${repair_file}"
+    echo "repair the nodes with pgEdge ACE (table-diff, then table-repair), then delete ${repair_file}"
   fi
-  exit "$1"
 }
-ended() { # STATUS: leaves no process and no secret
-  [[ -z "${etcd}" ]] || kill -KILL "${etcd}" || true
-  rm -rf -- "${words}"*
-  printf '%(%F %T%z)T  %s  exit status %s\n' -1 "${SELF##*/}" "$(($1 == 70 ? 1 : $1))" >>"${log}"
-  exit "$(($1 == 70 ? 1 : $1))"
+
+# Prints the rows of the final table.
+build_database_report() {
+  local rows row database voters follow_ups unknown advice
+  rows=$(sample_databases)
+  if [[ -n "${rows}" ]]; then
+    voters=$(get_voters)
+    while read -r row; do
+      database=$(jq -r .id <<<"${row}")
+      follow_ups=$(list_database_follow_ups "${database}" "${voters}")
+      jq -c --arg follow_ups "${follow_ups}" '.notes += $follow_ups / "\n"' <<<"${row}"
+    done <<<"${rows}"
+  fi
+  has_marker from-backup || return 0
+  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
+  for database in ${unknown}; do
+    advice=$(describe_created_database "${database}")
+    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
+  done
+}
+
+# Formats the rows on standard input, with one line for each thing that is left to do.
+format_database_table() {
+  jq -sr '
+    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
+      (.[] | (.problems + .notes) as $items
+        | [.id, if .problems == [] then "ok" else "BROKEN" end,
+          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
+          ($items[1:][] | ["", "", "", "", "", .]))]
+    | (transpose | map(map(length) | max + 2)) as $widths
+    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
+}
+
+verify_databases() {
+  local rows table line down database broken
+  rows=$(build_database_report)
+  if [[ -z "${rows}" ]]; then
+    info 'The cluster has no databases'
+    return 0
+  fi
+  if has_marker from-backup; then
+    down=$(jq -r 'select(.down).id' <<<"${rows}")
+    for database in ${down}; do print_deletion_commands "${database}"; done
+    rows=$(jq -c 'if .down then
+      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
+      else . end' <<<"${rows}")
+  fi
+  table=$(format_database_table <<<"${rows}")
+  while IFS= read -r line; do info "${line}"; done <<<"${table}"
+  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${rows}")
+  if [[ -n "${broken}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
+      'follow the table above, then run this script again'
+  fi
+}
+
+etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
+probe_etcd_health() {
+  local host client_url
+  for host in "$@"; do
+    if ! client_url=$(get_client_url "${host}") \
+      || ! ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
+      echo "etcd on ${host} is not healthy"
+      return
+    fi
+  done
+  echo healthy
+}
+
+# A server that was added after the recovery is not in the inventory.
+get_client_url() {
+  local host="$1"
+  if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
+    echo "${CLIENT_URL_OF["${host}"]}"
+  else
+    etcdctl member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
+  fi
+}
+
+report_fault_tolerance() {
+  local count
+  count=$(get_voters | wc -l)
+  info "${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  if ((count == 2)); then
+    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
+  fi
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root=$(get_key_root) || return
+  etcdctl get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# etcdctl has no exit status for this.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+probe_server() {
+  local host="$1"
+  local address api_url client_url peer_url listening
+  for address in ${ADDRESSES_OF["${host}"]}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
+    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='unknown' voters revision
+  has_leader=$(probe_leader "${client_url}")
+  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local answers answer host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if (($# == 0)); then return; fi
+  answers=$(
+    for host in "$@"; do
+      {
+        answer=$(probe_server "${host}") || answer='unknown'
+        echo "${host} ${answer}"
+      } &
+    done
+    wait
+  )
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+# Prints the surveyed servers that are in a state, apart from this host.
+get_other_servers_in() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# Surveys the servers that are not members of the restored cluster. One that has a leader is part of the old cluster.
+survey_non_members() {
+  local names host
+  local -a outsiders=()
+  names=$(get_members | awk '{ print $4 }')
+  for host in "${SERVERS[@]}"; do
+    if ! is_listed "${host}" "${names}"; then outsiders+=("${host}"); fi
+  done
+  survey_servers "${outsiders[@]}"
+}
+
+# Prints the IP addresses of a host name or address.
+get_ip_addresses() {
+  local address="$1"
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+    printf '%s\n' "${address}"
+  else
+    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+  fi
+}
+
+has_address() {
+  local address="$1"
+  local ip_address route
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Prints a URL with another address in it.
+get_url_at() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+}
+
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening() (
+  local seconds="$1"
+  local endpoint
+  for endpoint in "${@:2}"; do
+    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
+  done
+  wait
+)
+
+# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+http_request() {
+  local seconds="$1"
+  with_timeout "$((seconds + 3))" \
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
 } 2>/dev/null
-done_already() {
-  say "Done already. Next: ${NEXT}"
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+set_marker() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run sync -- "${RUN_DIR}"
+}
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
   exit 0
 }
-# await SECONDS WORDS WHAT PROBE...: repeats PROBE until it prints one of WORDS (yes|ended).
-await() {
-  local seen i
-  for ((i = 0; i < $1; i++)); do
-    seen=$("${@:4}") || seen='no answer'
-    if [[ "${seen}" =~ ^($2)$ ]]; then return; fi
-    ((i % 10)) || say "Waiting for $3 (${i} s of $1 s): ${seen:-nothing}"
-    if ((i < 5)); then sleep 0.2; else sleep 1; fi # most come at once
-  done
-  stop "Timed out after $1 s waiting for $3: ${seen:-nothing}, not ${2:-nothing}" \
-    'run this script again to go on waiting' 75
+
+get_published_recovery_id() { etcdctl get --print-value-only plan-recovery; }
+
+# Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
+# Reading it also proves that the cluster accepts this host's certificate and password.
+require_restored_cluster() {
+  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
+  if ! RECOVERY_ID=$(get_published_recovery_id 2>"${SCRATCH}/error"); then
+    require_accepted_login "$(<"${SCRATCH}/error")"
+    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
+  fi
+  if [[ ! "${RECOVERY_ID}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]]; then
+    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
+      "${finish}. If quorum was never lost, just start the hosts that are down"
+  fi
+  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
+  require_matching_incident
 }
 
-# For a minute after it has lost managers, a Swarm answers late, or with an error. A probe of await asks
-# once, with timeout.
-docker() {
-  local try
-  for try in {1..8}; do
-    if timeout -k 3 30 docker "$@" 2>"${words}.docker"; then return; fi
-    if grep -qiE 'no such|not found' -- "${words}.docker"; then break; fi
-    say "Docker does not answer: docker $1 ${2:-}, try ${try} of 8"
-    sleep 4
+require_accepted_login() {
+  local error="$1"
+  if is_login_denied "${error}"; then
+    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
+  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
+    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
+      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
+  fi
+}
+
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
   done
-  try=$(tail -n 1 -- "${words}.docker")
-  stop "docker $1 ${2:-}: ${try}" 'see docker info, then run this again; if Docker hangs, systemctl restart docker' 75
 }
-ask() { # CURL_OPTION... URL: the body, or nothing
-  timeout -k 3 8 curl -q -s --globoff --noproxy '*' --connect-timeout 2 --max-time 5 "${API_TLS[@]}" "$@" || true
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then
+    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  fi
 }
-etcdctl() { timeout -k 3 60 etcdctl --dial-timeout 30s --command-timeout 30s "$@"; } # a busy host logs in slowly
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Prints the services of all databases as a JSON array, or nothing if there are none.
+get_database_services() {
+  local service_ids
+  local -a services
+  service_ids=$(docker service ls --quiet --filter label=pgedge.database.id) || return
+  [[ -n "${service_ids}" ]] || return 0
+  mapfile -t services <<<"${service_ids}"
+  docker service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+}
+
+# Prints the databases that have a service in the Swarm or an instance on this host's disk.
+list_deployed_databases() {
+  list_patroni_databases instances/*/configs/patroni.yaml
+  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
+}
+
+describe_stopping_instances() {
+  local database="$1"
+  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
+# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
+restore_database_services() {
+  local databases database node_ids nodes
+  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  [[ -n "${databases}" ]] || return 0
+  node_ids=$(docker node ls --quiet)
+  # A host that has not returned yet still reports its node id in the old Swarm.
+  nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
+    input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries')
+  for database in ${databases}; do
+    restore_database "${database}" "${nodes}"
+  done
+  repin_database_services "${nodes}"
+}
+
+# A host that left the Swarm and joined it again has a new node id, while its services still name the old one.
+repin_database_services() {
+  local nodes="$1"
+  local changes service old_constraint new_constraint
+  changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
+    .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
+    | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
+  [[ -n "${changes}" ]] || return 0
+  while read -r service old_constraint new_constraint; do
+    run docker service update --detach --no-resolve-image \
+      --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
+  done <<<"${changes}"
+}
+
+restore_database() {
+  local database="$1" nodes="$2"
+  local resources stopped networks services requests kind name body
+  resources=$(get_database_resources "${database}")
+  [[ "${resources}" != '{}' ]] || return 0
+  stopped=$(list_stopped_instances "${database}")
+  networks=$(docker network ls --format '{{.Name}}')
+  services=$(get_service_names)
+  requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
+  [[ -n "${requests}" ]] || return 0
+  while read -r kind name body; do
+    create_swarm_object "${kind}" "${name}" <<<"${body}"
+  done <<<"${requests}"
+}
+
+# Reads a database's resources, and prints KIND NAME BODY for each missing network and service. A network keeps
+# its subnet, which pg_hba.conf depends on. A service gets its host's new node id and the network's name.
+build_swarm_requests() {
+  local nodes="$1" networks="$2" services="$3" stopped="$4"
+  jq -r --argjson nodes "${nodes}" --arg networks "${networks}" --arg services "${services}" \
+    --arg stopped "${stopped}" '
+    def listed($lines): IN($lines / "\n" | .[]);
+
+    [.["swarm.network"][]? | select(.network_id != "")] as $stored
+    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
+    | ($stored[] | select(.name | listed($networks) | not)
+        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
+          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
+        | "network \(.Name) \(tojson)"),
+      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
+        | select(.Name and (.Name | listed($services) | not))
+        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
+        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
+        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
+        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
+        | "service \(.Name) \(tojson)")'
+}
+
+# Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
+create_swarm_object() {
+  local kind="$1" name="$2"
+  local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
+  debug "run: POST /${kind}s/create for ${name}"
+  status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
+    -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
+    || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
+  case "${status}" in
+    201) info "Recreated ${kind} ${name}" ;;
+    409) ;; # Another returning host has just created it.
+    *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
+  esac
+}
+
+# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
+# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now reported=''
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_service_names() { docker service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+probe_swarm_leader() {
+  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+}
+
+require_swarm_leader() {
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die 75 'the Swarm has no leader, or Docker does not answer' \
+      'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
+  fi
+}
+
+# Prints nothing unless the service is held.
+get_saved_restart_delay() {
+  local service="$1"
+  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
+}
+
+# Updates a service with the given options, and removes its hold if it has one.
+release_service() {
+  local service="$1"
+  local saved_delay saved_mode
+  local -a changes=("${@:2}")
+  saved_delay=$(get_saved_restart_delay "${service}")
+  if [[ -n "${saved_delay}" ]]; then
+    changes+=(--mount-rm /plan-recovery --label-rm plan.recovery.env)
+    if [[ "${saved_delay}" == *[0-9]*s ]]; then changes+=(--restart-delay "${saved_delay}"); fi
+    saved_mode=$(get_service_spec "${service}" '.Labels["plan.recovery.mode"]')
+    if [[ -n "${saved_mode}" ]]; then
+      changes+=(--env-add "PGEDGE_ETCD_MODE=${saved_mode}" --label-rm plan.recovery.mode)
+    else
+      changes+=(--env-rm PGEDGE_ETCD_MODE)
+    fi
+  fi
+  run docker service update "${changes[@]}" --detach "${service}"
+}
+
+# Prints those of the hosts that have a service. That of a removed host may have been deleted.
+get_deployed_hosts() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+  done
+}
+
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Prints the state of the node that a service runs on: ready, down or unknown.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
+  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+  fi
+  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+} 2>/dev/null
+
+get_running_task() {
+  local service="$1"
+  docker service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
+}
+
+# Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A held server is
+# restarted under every policy, because Swarm cannot remove a hold in any other way.
+select_restarts() {
+  local policy="$1"
+  local host saved_delay
+  local -a candidates=("${OTHER_SERVERS[@]}" "${HOST}")
+  RESTARTS=()
+  if [[ "${policy}" == 'all-at-once' ]]; then
+    candidates=("${CLIENTS[@]}" "${candidates[@]}")
+  elif ((${#VOTERS[@]} < 3)); then
+    info 'No server is restarted, because quorum needs every one. Run this script again once there are three voting members'
+    return
+  fi
+  for host in "${candidates[@]}"; do
+    if ! is_registered "${host}"; then continue; fi
+    saved_delay=$(get_saved_restart_delay "${SERVICE_OF["${host}"]}")
+    if [[ -n "${saved_delay}" ]] || has_marker "restarting.${host}"; then
+      RESTARTS+=("${host}")
+    elif [[ "${policy}" != 'none' ]] && has_marker started && ! has_marker "restarted.${host}"; then
+      RESTARTS+=("${host}")
+    fi
+  done
+}
+
+# Restarts hosts together, once every voter is healthy.
+restart_hosts() {
+  local host
+  local -A old_task_of=()
+  for host in "$@"; do
+    require_ready_node "${host}"
+    old_task_of["${host}"]=$(get_running_task "${SERVICE_OF["${host}"]}")
+  done
+  require_healthy_voters
+  run mkdir -p -- "${RUN_DIR}"
+  for host in "$@"; do
+    set_marker "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
+    release_service "${SERVICE_OF["${host}"]}" --force
+  done
+  for host in "$@"; do
+    wait_for "${DEADLINE_API}" "${host} to restart" \
+      running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
+    wait_for_healthy_hosts "${host}"
+    run mv -T -- "${RUN_DIR}/restarting.${host}" "${RUN_DIR}/restarted.${host}"
+  done
+}
+
+# If Docker has given up on the Swarm, the container keeps running, but nothing would start it again.
+require_ready_node() {
+  local host="$1"
+  if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" \
+    ready probe_service_node "${SERVICE_OF["${host}"]}"; then
+    die 75 "the Swarm node of ${host} is ${LAST_STATE}" \
+      "on ${host}: systemctl restart docker; then run this script again"
+  fi
+}
+
+probe_new_task() {
+  local service="$1" old_task="$2"
+  local task
+  task=$(get_running_task "${service}")
+  if [[ -z "${task}" || "${task}" == "${old_task}" ]]; then
+    echo stopping
+  else
+    docker_once inspect "${task}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+  fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# This includes the mark of a recovery host that was itself lost.
+clear_recovery_mark() {
+  local nodes node
+  nodes=$(docker node ls --quiet --filter node.label=plan.recovery)
+  for node in ${nodes}; do run docker node update --label-rm plan.recovery "${node}"; done
+}
+
+get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
+
+# Prints NAME NODE_ID for each service of the stack that is pinned to a node.
+get_pins() {
+  local deployed host node
+  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  for host in ${deployed}; do
+    node=$(get_pinned_node "${SERVICE_OF["${host}"]}")
+    if [[ -n "${node}" ]]; then echo "${SERVICE_OF["${host}"]#"${STACK}_"} ${node}"; fi
+  done
+}
+
+# Prints a stack file with each node.id constraint set to the current node of the service above it.
+get_corrected_stack() {
+  local file="$1" pins="$2"
+  PINS="${pins}" awk '
+    BEGIN { count = split(ENVIRON["PINS"], words); for (i = 1; i < count; i += 2) node_of[words[i]] = words[i + 1] }
+    /^ *[^ #\r]/ {
+      indent = match($0, /[^ ]/)
+      if (indent <= service_indent) service = ""
+      key = $1
+      gsub(/["\047\r]/, "", key)
+      if (service == "" && sub(/:$/, "", key) && key in node_of) { service = key; service_indent = indent }
+      if (service != "" && match($0, /node\.id *== */)) {
+        head = substr($0, 1, RSTART + RLENGTH - 1)
+        tail = substr($0, RSTART + RLENGTH)
+        sub(/^[a-z0-9]+/, node_of[service], tail)
+        $0 = head tail
+      }
+    }
+    { print }' "${file}"
+}
+
+# Deploying a stack file that pins replaced nodes would stop those servers, and can lose quorum again. Sets PINS, and
+# CORRECTED_STACK to the text of a corrected copy if one is needed.
+assess_stack_file() {
+  local file
+  file=$(get_stack_file)
+  PINS=$(get_pins)
+  CORRECTED_STACK=''
+  if [[ ! -s "${file}" ]]; then return; fi
+  CORRECTED_STACK=$(get_corrected_stack "${file}" "${PINS}")
+  if [[ "${CORRECTED_STACK}" == "$(<"${file}")" ]]; then CORRECTED_STACK=''; fi
+}
+
+is_corrected_stack_pending() {
+  local file
+  file=$(get_stack_file)
+  [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}.corrected" || "$(<"${file}.corrected")" != "${CORRECTED_STACK}" ]]
+}
+
+write_corrected_stack() {
+  local file
+  file=$(get_stack_file)
+  run write_file "${file}.corrected" <<<"${CORRECTED_STACK}"
+}
+
+report_stack_file() {
+  local file name node host
+  file=$(get_stack_file)
+  if [[ -n "${CORRECTED_STACK}" ]]; then
+    warn "${file} pins replaced nodes, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
+    file+='.corrected'
+  fi
+  while read -r name node; do
+    if has_marker pins && ! grep -qsF -- "${node}" "${RUN_DIR}/pins" "${file}"; then
+      warn "before the next docker stack deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
+    fi
+  done <<<"${PINS}"
+  for host in "${HOSTS[@]}"; do
+    if ! is_registered "${host}"; then
+      warn "unless ${host} joins again, delete its service from your stack file: a deploy would let it start with its old data"
+    fi
+  done
+}
+
+# ---- runtime: the same in every script
+
+# Announces a step and calls its function. A dry run only lists it.
+step() {
+  local title="$1"
+  shift
+  log "== ${title}"
+  if is_dry_run; then
+    print_line "  ${title}"
+  else
+    print_line "${title}"
+    "$@"
+  fi
+}
+
+# Logs and runs a command that changes something. Its output is shown only if it fails.
+run() {
+  local running_command # read by report_failure
+  printf -v running_command '%q ' "$@"
+  debug "run: ${running_command% }"
+  "$@" >"${SCRATCH}/output" 2>&1
+}
+
+is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
+
+# Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
+report_failure() {
+  local status="$1" line="$2"
+  local failed_command="${running_command:-}" output
+  if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if [[ -n "${failed_command}" ]]; then
+    output=$(tail -n 20 -- "${SCRATCH}/output")
+    if [[ -n "${output}" ]]; then info "${output}"; fi
+  elif [[ -n "${etcd_request:-}" ]]; then
+    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
+  else
+    failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
+  fi
+  die 1 "command failed with status ${status}: ${failed_command% }" \
+    "correct the cause, then run this script again: bash ${COMMAND_LINE}"
+}
+
+report_interrupt() {
+  local status="$1"
+  info "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  exit "${status}"
+}
+
+# Leaves no process and no secret behind, however the script exits.
+clean_up() {
+  local status="$1"
+  local hook pid
+  trap - ERR
+  set +e
+  if ((status == 70)); then status=1; fi # see `die`
+  for pid in $(jobs -p); do kill "${pid}"; done
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  log "exit status ${status}"
+  rm -rf -- "${SCRATCH:?}"
+  exit "${status}"
+} 2>/dev/null
+
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
+# outlives a killed script keeps the next run out.
+enter_data_dir() {
+  local directory
+  directory=$(get_existing_parent "${DATA_DIR}")
+  exec {LOCK_FD}<"${directory}"
+  if ! flock --timeout 10 "${LOCK_FD}"; then
+    die 75 'another recovery script, or a tool that it started, is running on this machine' \
+      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+  fi
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    mkdir -- "${directory}"
+  fi
+  cd -P -- "${directory}"
+}
+
+# Nothing is written to disk until the preflight checks have passed.
+start_log() {
+  local given_options="$1"
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -p -- "${DATA_DIR}"
+    enter_data_dir
+  fi
+  mkdir -p -- plan-recovery
+  LOG_FILE="${DATA_DIR}/plan-recovery/log"
+  log "All checks passed: ${given_options}"
+  cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
+}
 
 main() {
-  local place="${DATA}" given="$*"
-  exec 3>&1
-  trap 'failed "$?" "${BASH_COMMAND}"' ERR
-  trap 'ended "$?"' EXIT
-  trap '' HUP PIPE # a terminal that is closed stops nothing
-  while (($# > 0)); do
-    [[ " --help --apply --incident ${OPTIONS} " == *" $1 "* ]] || stop "there is no option $1" 'see --help' 64
-    case "$1" in
-      --help) sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}" && exit 0 ;;
-      --apply) apply='apply' ;;
-      --drop* | --remove) option["$1"]='yes' ;;
-      *)
-        [[ -n "${2:-}" ]] || stop "$1 needs a value" 'see --help' 64
-        [[ "$1 $2" =~ ^(--(swarm|connect).*|--incident\ [1-9][0-9]*|--(fenced|also|release)\ [A-Za-z0-9._,-]+)$ ]] \
-          || stop "$1 cannot be $2" 'see --help' 64
-        option["$1"]+="${option["$1"]:+,}$2"
-        shift
-        ;;
-    esac
-    shift
-  done
-  ((EUID == 0)) || stop 'not root' "sudo bash ${SELF}" 77
-  until [[ -d "${place}" ]]; do place="${place%/*}" place="${place:-/}"; done # a new machine has none yet
-  cd -- "${place}"
-  # Children inherit the lock, so a tool that outlives a killed script keeps the next run out.
-  exec {lock}<.
-  flock --timeout 10 "${lock}" || stop 'another recovery script runs here' "fuser -v ${place} shows it" 75
-  say "${SELF##*/} on ${HOSTNAME}: ${apply:-look}"
-  prove
-  if [[ -z "${apply}" ]]; then
-    say 'All checks passed. With --apply it runs:'
-    sed -n '/^change() {/,/^}/p' -- "${SELF}" >&3
+  parse_options "$@"
+  printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
+  COMMAND_LINE="${COMMAND_LINE# }"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
+
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
+  LOG_FILE="${SCRATCH}/log"
+  trap 'clean_up "$?"' EXIT
+  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_interrupt 130' INT
+  trap 'report_interrupt 143' TERM
+  trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
+
+  if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_commands flock
+  enter_data_dir
+  use_bundled_tools
+  preflight
+
+  if is_dry_run; then
+    info 'Preflight checks passed. With --apply, this script will:'
+    apply
+    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
     exit 3
   fi
-  mkdir -p -- "${DATA}/plan-recovery"
-  log="${DATA}/plan-recovery/log"
-  say "All checks passed: ${given}"
-  change
-  [[ -z "${S}" ]] || run touch -- "${S}/${SELF##*/}.done"
-  say "Done. Next: ${NEXT}"
+  start_log "$*"
+  apply
+  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
+  info "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail
-shopt -s inherit_errexit || exit 69 # bash 4.4
+shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
+exec 3>&1
 SELF=$(realpath -- "$0")
-# shellcheck disable=SC2034  # not every script uses all of them
-apply='' etcd='' members='' S='' log='/dev/null' words="/dev/shm/plan.$$" # what the last command said, in memory
-declare -A option=([--fenced]='')
+RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
+EXIT_HOOKS=()         # functions that are called with the exit status
+declare -A OPTIONS=() # the command line, by flag
 main "$@"

@@ -1,652 +1,1626 @@
 #!/usr/bin/env bash
-# triage.sh: says whether the quorum is lost, what each host holds, and where to recover
+# triage.sh: report whether etcd has lost quorum, and find the best host to recover on
 #
-# Cluster acme. It only looks. It is the same file on every host, and asks everything at once. What gives no
-# answer in time counts as no answer, never as a no. As root it sees everything; otherwise it says what it cannot see.
+# Cluster acme. Read-only. Run it as root on any host. A probe that times out is reported as unknown.
+# To choose a recovery host, save the output of --json on every server that is up, then run on any machine:
+#   bash triage.sh --compare FILE...
 #
-#   bash triage.sh              the verdict, then one line for each finding, problems first
-#   bash triage.sh --json       the same as one JSON object: the evidence. Carry that of all hosts to one place
-#   bash triage.sh --deep [DIR] also read the revision of a stopped member, from a copy in memory or below DIR
-#   bash triage.sh --limit N    wait N seconds for answers instead of 2
-#   bash triage.sh --host H     needed only if several hosts of the plan run on this machine
-#   bash triage.sh --watch-line | --metrics     for monitoring, with before/watch.sh, which has its own exit status
-#   bash triage.sh --compare FILE... [--without HOST,...]
-#                               compares evidence, on any machine: which host or snapshot holds the most, and the
-#                               first command. --without leaves out hosts whose data cannot be read
+# Options:
+#   --json   print the result as JSON, and the report on standard error
+#   --limit N   wait up to N seconds for the probes (default 2)
+#   --deep DIR   read a stopped member's revision from a copy of its data, in memory if DIR is omitted
+#   --from FILE   also verify this backup
+#   --identity FILE   the age private key for an encrypted backup
+#   --host HOST   which host this is, if several run on this machine
+#   --compare   rank the hosts and backups in the given files by revision
+#   --without HOST,HOST   with --compare: exclude hosts whose data cannot be read
+#   --watch-line   run before/watch.sh
+#   --metrics   run before/watch.sh --metrics
 #
-# Exit status: 0 the quorum is not lost, or a recovery host is recommended; 3 the quorum is lost; 64 usage; 69 a tool is
-# missing; 75 it is not clear whether the quorum is lost; 78 no host of this plan, two clusters, or bad evidence.
+# Exit status: 0 quorum is intact, or a host is recommended; 3 quorum is lost; 64 usage error; 69 a tool is missing;
+# 75 inconclusive; 78 split brain, not a host of this cluster, or no host can be recommended.
 
-# It starts again with an environment of its own: no proxy, DOCKER_*, ETCD*, function, alias or trace of
-# the caller has an effect. A copy with Windows line ends, or piped into bash, ends here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again as it is, and run: bash FILE'; exit 64; } #
-if [ "${CLEAN:-}" != "$$" ]; then # sh can read this
-  POSIXLY_CORRECT=1 # now no function can take the place of exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm DOCKER_CONFIG=/nonexistent \
-    DOCKER_HOST='unix:///var/run/docker.sock' \
-    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' bash -p "$0" "$@"
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
-readonly CLUSTER='acme' INVENTORY='f8fdf3b0bc7620fccd06a5dca21d208fc2df932b6021d3b013dc3d05b79d0296' SNAPSHOT=''
+readonly CLUSTER='acme'
+readonly DEADLINE_SWARM='0'
+readonly DEADLINE_ETCD='60'
 readonly -a API_TLS=()
-readonly -a ETCD_TLS=(--cacert certificates/ca.crt --cert certificates/etcd-user.crt --key certificates/etcd-user.key)
-readonly -a HOSTS=( # HOST, and its machine id or addresses
-  'host-1 192.168.104.1'
-  'host-2 192.168.104.2'
-  'host-3 192.168.104.3'
+readonly -a HOSTS=('host-1' 'host-2' 'host-3')
+readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+readonly -A MACHINE_ID_OF=(['host-1']='' ['host-2']='' ['host-3']='')
+readonly -a BUNDLED_TOOLS=()
+readonly -A OPTION_SYNTAX=(
+  ['--json']=''
+  ['--limit']='N'
+  ['--deep']='DIR'
+  ['--from']='FILE'
+  ['--identity']='FILE'
+  ['--host']='HOST'
+  ['--compare']=''
+  ['--without']='HOST,HOST'
+  ['--watch-line']=''
+  ['--metrics']=''
 )
-readonly -a ADDRESSES=( # HOST MODE SERVICE ADDRESS API ETCD_CLIENT ETCD_PEER DATA
+readonly INVENTORY_DIGEST='06c4b23ddce684cfc9c45340b78d1021ebe20b44a95ef7d0eaf06e53b5c29eba'
+readonly PLANNED_BACKUP=''
+readonly -a ENDPOINTS=( # host, mode, service, address, API URL, etcd client URL, etcd peer URL, data directory
   'host-1 server control-plane_host-1 192.168.104.1 http://192.168.104.1:3000 https://192.168.104.1:2379 https://192.168.104.1:2380 /data/pgedge/control-plane'
   'host-2 server control-plane_host-2 192.168.104.2 http://192.168.104.2:3000 https://192.168.104.2:2379 https://192.168.104.2:2380 /data/pgedge/control-plane'
   'host-3 server control-plane_host-3 192.168.104.3 http://192.168.104.3:3000 https://192.168.104.3:2379 https://192.168.104.3:2380 /data/pgedge/control-plane'
 )
 
-# ---- page: ask everything at once, then judge
-
-look() {
-  local line number=0 mode api client peer evidence status
-  line=$(printf '%s\n' "${ADDRESSES[@]}" | grep -m 1 "^${HOST} ")
-  read -r _ mode SERVICE _ api _ _ DATA <<<"${line}"
-  cd -- "${DATA}" 2>/dev/null || cd /
-  check service "${SERVICE} uses ${DATA} and port ${api##*:}" runs_as_planned "${SERVICE}" "${api##*:}"
-  check swarm 'Docker answers, and its Swarm has a leader' swarm_has_leader "${mode}"
-  question container read_containers "${SERVICE}"
-  if [[ "${mode}" == 'server' && -r certificates/etcd-user.key ]]; then
-    question ca read_ca
-    question data read_data
-    ask_snapshots
+main() {
+  local flag
+  parse_triage_arguments "$@"
+  for flag in --metrics --watch-line; do
+    if [[ -n "${OPTIONS["${flag}"]:-}" ]]; then exec bash "${SELF%/*}/before/watch.sh" "${flag}"; fi
+  done
+  use_bundled_tools
+  require_commands jq
+  if [[ -n "${OPTIONS[--compare]:-}" ]]; then
+    compare_evidence "${EVIDENCE_FILES[@]}"
+    return
   fi
-  # With a certificate a member answers without a login, and so without quorum. One that has had no leader since its
-  # start answers only at its peer port.
-  for line in "${ADDRESSES[@]}"; do
-    read -r _ mode _ _ api client peer _ <<<"${line}"
-    if [[ "${mode}" == 'server' ]]; then
-      question "api.${number}" get "${API_TLS[@]}" -o /dev/null -w '%{http_code}' "${api}/v1/hosts"
-      question "port.${number}" knock "${client#https://}"
-      question "health.${number}" get "${ETCD_TLS[@]}" "${client}/health?exclude=NOSPACE&exclude=CORRUPT"
-      question "metrics.${number}" read_metrics "${client}"
-      question "members.${number}" get "${ETCD_TLS[@]}" --http1.1 --include "${peer}/members"
+
+  require_commands curl ip
+  find_host
+  SCRATCH=$(mktemp -d /dev/shm/plan-triage.XXXXXXXX) # in memory, because opened backups hold secrets
+  trap remove_probe_files EXIT
+  load_local_host
+  if [[ -n "${OPTIONS[--deep]:-}" ]]; then create_copy_dir "${OPTIONS[--deep]}"; fi
+  run_probes
+  report_evidence
+}
+
+# Takes out what parse_options does not support: file arguments, and --deep without a value.
+parse_triage_arguments() {
+  local -a options=()
+  while (($# > 0)); do
+    if [[ "$1" != -* ]]; then
+      EVIDENCE_FILES+=("$1")
+    elif [[ "$1" == '--deep' && "${2:--}" == -* ]]; then
+      options+=(--deep /dev/shm)
+    elif (($# > 1)) && [[ -n "${OPTION_SYNTAX["$1"]:-}" ]]; then
+      options+=("$1" "$2")
+      shift
+    else
+      options+=("$1")
     fi
-    number=$((number + 1))
+    shift
   done
-  await_answers "${limit}"
-  [[ -z "${deep}" ]] || check deep 'etcd starts on a copy of the data of this host' read_copy "${deep}"
-  [[ -z "${deep}" ]] || await_answers 900
-  evidence=$(judge)
-  [[ -z "${json}" ]] || printf '%s\n' "${evidence}"
-  show "${evidence}" >&"${people}"
-  status=$(jq '{kept: 0, lost: 3, split: 78, unclear: 75}[.verdict.state]' <<<"${evidence}")
-  return "${status}"
+  parse_options "${options[@]}"
+  LIMIT="${OPTIONS[--limit]:-2}"
+
+  if [[ -z "${OPTIONS[--compare]:-}" ]] && ((${#EVIDENCE_FILES[@]} > 0)); then
+    die 64 "unexpected argument ${EVIDENCE_FILES[0]}" 'see bash triage.sh --help'
+  elif [[ -n "${OPTIONS[--compare]:-}" ]] && ((${#EVIDENCE_FILES[@]} == 0)); then
+    die 64 '--compare needs at least one file' 'name the files written by triage.sh --json'
+  elif [[ -n "${OPTIONS[--from]:-}" && ! -f "${OPTIONS[--from]}" ]]; then
+    die 64 "backup ${OPTIONS[--from]} not found" 'correct the path after --from'
+  fi
 }
 
-# question NAME COMMAND...: in the background, with a file for its answer and one for its exit status.
-question() {
-  local file="${room}/$1"
+run_probes() {
+  mkdir -- "${SCRATCH}/probes"
+  start_network_probes
+  start_probe controlPlane collect_service_state container
+  start_check swarm 'Docker and the Swarm are working' check_swarm
+  start_probe services collect_replicas
+  start_check service "nothing in ${SERVICE} contradicts the inventory" require_service_as_planned
+  start_probe tools collect_tools 'docker' curl flock getent ip jq openssl tar
+  if ((EUID == 0)); then start_data_probes; fi # other users cannot tell missing files from unreadable ones
+  wait_for_probes "${LIMIT}"
+
+  if [[ -n "${COPY_DIR}" ]]; then
+    start_check deep 'etcd starts on a copy of the local data' check_stopped_member
+    wait_for_probes 900
+  fi
+}
+
+# Prints the report, and exits with the status of the verdict.
+report_evidence() {
+  local is_root='false' has_certificates='false' evidence status
+  if ((EUID == 0)); then is_root='true'; fi
+  if [[ -r "${ETCDCTL_KEY}" ]]; then has_certificates='true'; fi
+  cd -- "${SCRATCH}/probes"
+  printf '%s\n' "${ENDPOINTS[@]}" >endpoints
+  evidence=$(grep -aH '' -- * | jq -Rn --arg cluster "${CLUSTER}" --arg inventory "${INVENTORY_DIGEST}" \
+    --arg host "${HOST}" --arg hostname "${HOSTNAME}" --arg bash "${BASH_VERSION}" --arg limit "${LIMIT}" \
+    --argjson is_root "${is_root}" --argjson has_certificates "${has_certificates}" "${EVIDENCE_JQ}")
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then printf '%s\n' "${evidence}"; fi
+  jq -r "${REPORT_JQ}" <<<"${evidence}" | print_report
+  status=$(jq '{kept: 0, lost: 3, unclear: 75, split: 78}[.verdict.state]' <<<"${evidence}")
+  exit "${status}"
+}
+
+# With --json, standard output is reserved for the JSON.
+print_report() {
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then cat >&2; else cat; fi
+}
+
+# ---- jq programs
+
+read -rd '' EVIDENCE_JQ <<'JQ' || true
+# Turns the output of the probes into the facts of evidence/1. A value that no probe reported stays null.
+# Input: "PROBE:LINE" lines. The functions below take an object with the lines of each probe.
+
+def read_probes:
+  reduce (inputs | rtrimstr("\r") | capture("^(?<probe>[^:]+):(?<text>.*)")) as $line ({}; .[$line.probe] += [$line.text]);
+def parse_value: . as $text | [fromjson?] | if length == 0 then $text else .[0] end;
+def pairs($probe): .[$probe][]? | capture("^(?<key>[\\w.-]+) (?<value>.+)") | .value |= parse_value;
+def fields($probe): [pairs($probe)] | from_entries;
+def bodies($probe): .[$probe][]? | select(test("^[\\[{]")) | parse_value;
+def first_match($probe; $pattern): [.[$probe][]? | match($pattern; "i").captures[0].string][0];
+def cluster_id($probe): first_match($probe; "^x-etcd-cluster-id: ([0-9a-f]+)");
+def exit_status($probe): .[$probe + ".status"][0] | if . == null then null else tonumber end;
+def timed_out($probe): exit_status($probe) | IN(null, 28, 124);
+def known: with_entries(select(.value != null));
+
+def api_state($probe):
+  fields($probe) as $result
+  | {apiPort: $result.port, api: (
+      if $result.port != "open" then null
+      elif $result.http | tostring | test("^[1-5]") then $result.http | tostring
+      elif timed_out($probe) then "timeout"
+      else "failed" end)};
+
+def clock_gap($probe):
+  [(first_match($probe; "^date: (.*) GMT") | strings | strptime("%a, %d %b %Y %H:%M:%S") | mktime)
+    - (fields($probe).received | numbers) | fabs][0];
+
+# A learner keeps naming a leader that is gone, so only a successful read proves quorum.
+def member_state($row; $api):
+  fields("client.\($row)").port as $client_port | fields("peer.\($row)") as $peer | fields("metrics.\($row)") as $metrics
+  | [bodies("client.\($row)") | objects] as [$health, $member_list]
+  | [bodies("peer.\($row)") | arrays] as [$members]
+  | [$client_port, $peer.port, $api.apiPort] as $ports
+  | ($metrics | {memberId, raftIndex, committed, keys, databaseBytes}) + {
+      etcd: (if $api.api == "200" or $health.health == "true" then "leader"
+        elif $metrics.hasLeader == 1 then "unsettled"
+        elif $metrics.hasLeader == 0 or $health.reason == "RAFT NO LEADER" then "no-leader"
+        elif $members != null then "peer-only"
+        elif any($ports[]; . == null) then "none"
+        elif all($ports[]; . == "unreachable") then "silent"
+        elif all($ports[]; . != "open") or $api.api == "409" then "closed"
+        elif $has_certificates | not then "unasked"
+        elif timed_out("client.\($row)") then "mute"
+        else "broken" end),
+      detail: first_match("client.\($row)"; "^(curl: .*)"),
+      peerPort: $peer.port,
+      clusterId: cluster_id("peer.\($row)"),
+      revision: ($metrics.revision // $peer.revision),
+      raftTerm: [$member_list.header.raft_term | values | tonumber][0],
+      clockGap: clock_gap("client.\($row)"),
+      voters: (if $members == null then null else [$members[] | select(.isLearner | not) | .name // ""] end)
+    };
+
+# A member that responds only to peers has either restarted without a leader or is stalled. It counts as leaderless
+# only if too few members respond to elect one.
+def resolve_peer_only:
+  ([.[] | select(.etcd | IN(null, "silent", "closed") | not).id] | unique) as $responding
+  | map(if .etcd != "peer-only" then .
+      elif (.voters - $responding | length) * 2 >= (.voters | length) then .etcd = "no-leader"
+      else .etcd = "mute" end);
+
+# Lists the hosts in inventory order. The most informative address speaks for each.
+def read_hosts:
+  {leader: 0, "no-leader": 1, unsettled: 2, unasked: 3, broken: 4, mute: 5, none: 6, closed: 7, silent: 8} as $rank
+  | [(.endpoints | keys[]) as $row | (.endpoints[$row] | split(" ")) as [$id, $mode, $service, $address]
+      | api_state("api.\($row)") as $api
+      | {$row, $id, $mode, $service, $address} + $api + if $mode == "server" then member_state($row; $api) else {} end]
+  | resolve_peer_only | group_by(.id)
+  | map(sort_by($rank[.etcd // "none"], .apiPort != "open")[0] + {addresses: map(del(.row, .id, .mode, .service, .voters))})
+  | sort_by(.row);
+
+def read_local_data($own):
+  fields("data") as $files
+  | if $own.mode == "client" then {state: "client"}
+    elif $own.revision != null then
+      $files + ($own | {state: "running", revision, raftIndex, raftTerm, committed, keys, clusterId, memberId})
+    elif $files.inUse != false or ($own.etcd | IN("silent", "closed") | not) then $files + {state: "unread"}
+    elif $files.database == "absent" then $files + {state: "absent"}
+    elif exit_status("deep") == 0 then
+      $files + (fields("deep") | {state: "copy", revision, keys, memberId}) + {clusterId: cluster_id("deep")}
+    else $files + {state: "stopped"} end;
+
+def read_backups:
+  [([keys[] | capture("^snapshot[.](?<number>[0-9]+)$").number | tonumber] | sort[]) as $number
+    | fields("snapshot.\($number)") | [.manifest | objects] as [$manifest]
+    | {path, bytes, kind, checksum, ca, written: [$manifest.created, .modified | numbers | todate][0]}
+      + ($manifest | {revision, keys, storage: .storageVersion})];
+
+def read_certificates:
+  fields("certificates") | {ca: .fingerprint, until: ({ca, "etcd-user", "etcd-server"} | known | map_values(todate))};
+
+def read_checks:
+  [(keys[] | select(endswith(".claim")) | rtrimstr(".claim")) as $name
+    | {$name, claim: .[$name + ".claim"][0], status: exit_status($name), last_line: (.[$name] // [] | last),
+       error: first_match($name; "^[0-9:]+ +ERROR: (.*)"), fix: first_match($name; "^[0-9:]+ +Fix: (.*)")}];
+
+def read_facts:
+  read_hosts as $hosts | ($hosts[] | select(.id == $host)) as $own
+  | {
+      $hosts, $own, data: read_local_data($own), snapshots: read_backups, certificates: read_certificates,
+      checks: read_checks, service_state: fields("controlPlane").state, is_misconfigured: (exit_status("service") == 78),
+      tools: (fields("tools") | map_values({state: .})), has_all_tool_results: (exit_status("tools") == 0),
+      services: (fields("services") | with_entries(select(.key | IN($hosts[].service)))),
+      recoveries: [pairs("recoveries") | {folder: .key, state: .value}],
+      # The probes of an orchestrator print their part of the evidence themselves.
+      extra: (reduce (pairs(keys[]) | select(.key == "evidence").value | objects) as $part ({}; . * $part))
+    };
+
+# Decides from the facts whether quorum is lost, by the same rules as phase 1.
+
+def quorum_size: length / 2 | floor + 1;
+def servers_in(states): [.hosts[] | select(.etcd | IN(states)).id];
+def servers: [.hosts[] | select(.mode == "server").id];
+def inconclusive_servers: servers - servers_in("leader", "no-leader", "silent", "closed");
+
+# Members may disagree about who votes, so there is one list for each. The inventory counts only if none responds.
+def voter_lists:
+  [.hosts | sort_by(.etcd != "leader")[].voters | values] as $reported
+  | if $reported != [] then $reported elif servers_in("leader") != [] then [servers_in("leader")] else [servers] end;
+
+# A member that was added but never started has no name.
+def unknown_voters: (voter_lists | add | unique) - servers - [""];
+
+# With wrong ports in the inventory, a healthy cluster would be silent too.
+def may_run_on_other_ports:
+  (.own.etcd | IN("silent", "closed")) and .own.api != "409"
+  and (.service_state == "running" or .is_misconfigured or .data.inUse != false
+    or (.service_state == null and .data.state == "absent"));
+
+def verdict_with_leader:
+  ([.hosts[] | select(.etcd == "leader").clusterId | values] | unique) as $clusters
+  | (voter_lists[0] | length) as $voters
+  | if ($clusters | length) > 1 then
+      ["split", "Split brain: etcd clusters \($clusters | join(" and ")) each have a leader. Stop the old one now."]
+    elif servers_in("leader") == servers then ["kept", "Quorum is intact. There is nothing to recover."]
+    elif $voters >= (servers | quorum_size) then
+      ["kept", "Quorum is intact. If a recovery is in progress, run bash recover.sh --status. "
+        + "Otherwise start the servers that are down: they rejoin automatically."]
+    else ["unclear", "There is a leader, but the cluster has only \($voters) of \(servers | length) voting members, so a "
+      + "recovery may be in progress. Run bash recover.sh --status."] end;
+
+def verdict_without_leader:
+  (servers_in("no-leader") + [select(.data.state | IN("stopped", "copy")) | $host]) as $available
+  | (voter_lists | map({total: length, required: quorum_size, available: map(select(IN($available[]))) | length})
+      | min_by(.required - .available)) as $count
+  | "\($count.available) of \($count.total) voting members can run, \($count.required) required" as $tally
+  | if ($is_root or $has_certificates) | not then
+      ["unclear", "Quorum state unknown: only root can read the etcd certificates. Run triage.sh as root."]
+    elif unknown_voters != [] then
+      ["unclear", "Quorum state unknown: this bundle cannot probe \(unknown_voters | join(", ")). Use a current bundle."]
+    elif may_run_on_other_ports then
+      ["unclear", "Quorum state unknown: the local Control Plane may be running, but does not respond on the ports in "
+        + "the inventory. If it has just started, wait a minute. Otherwise check the inventory."]
+    elif inconclusive_servers - (voter_lists | add) != inconclusive_servers then
+      ["unclear", "Quorum state unknown. " + if $has_certificates then "Run triage.sh again in 15 s, with --limit 10."
+        else "This host has no etcd certificates: run triage.sh on a server that is up." end]
+    elif $count.available >= $count.required then
+      ["unclear", "No leader, but \($tally). Do not recover: start them and check that they can reach each other."]
+    else ["lost", "Quorum lost: \($tally). If you can start \($count.required - $count.available) more with intact data, "
+      + "no recovery is needed."
+      + if (servers_in("silent", "closed") - [$host] | length) < $count.required then ""
+        else " The others could still have quorum behind a network partition: make sure that they are off." end] end;
+
+def verdict:
+  (if servers_in("leader") != [] then verdict_with_leader else verdict_without_leader end) as [$state, $words]
+  | voter_lists[0] | {$state, $words, servers: length, quorum: quorum_size};
+
+# Describes the facts for an operator, and assembles the evidence.
+
+def finding($level; $about; $what): {$level, $about, $what};
+def host_label: "\(.id) (\(if .id == $host then "this host" else .address end))";
+
+def server_finding($verdict):
+  {
+    leader: ["ok", "has a leader"],
+    "no-leader": ["problem", "is running without a leader"],
+    closed: ["problem", "is up, but etcd is not listening"],
+    silent: ["problem", "is unreachable"],
+    mute: ["unknown", "accepts connections, but did not report its health within \($limit) s"],
+    none: ["unknown", "could not be probed within \($limit) s"],
+    unsettled: ["unknown", "names a leader, but cannot serve reads"],
+    unasked: ["unknown", "is listening, but cannot be queried without certificates"],
+    broken: ["unknown", "could not be queried: \(.detail // "no usable response on the etcd client port")"]
+  }[.etcd] as [$level, $state]
+  | finding($level; "hosts"; "\(host_label) \($state)" + if .revision then ", at revision \(.revision)" else "" end)
+    + if .etcd == "closed" and .api != "409" and .id != $host and $verdict.state == "lost" then
+        {remedy: "if its data is intact, start it before you decide to recover"} else {} end;
+
+def clock_finding:
+  select(.clockGap != null and .clockGap > 30)
+  | finding("problem"; "clocks"; "the clocks of \($host) and \(.id) differ by \(.clockGap) s")
+    + {expected: "at most 30 s", found: "\(.clockGap) s", remedy: "synchronize them, for example with chronyc makestep"};
+
+def membership_finding:
+  select(unknown_voters != [])
+  | finding("problem"; "hosts"; "voting members missing from the inventory: \(unknown_voters | join(", "))")
+    + {expected: servers | join(", "), found: voter_lists[0] | join(", "), remedy: "update the inventory and recompile"};
+
+def service_finding:
+  if .service_state == "running" then finding("ok"; "controlPlane"; "the local Control Plane is running")
+  elif .service_state == "stopped" then finding("problem"; "controlPlane"; "the local Control Plane is not running")
+  else finding("unknown"; "controlPlane"; "could not determine whether the local Control Plane is running") end;
+
+def data_finding:
+  "last write \(.lastWrite // "unknown")" as $last_write
+  | if .revision != null then finding("ok"; "data"; "the local etcd data is at revision \(.revision), \($last_write)")
+    elif .state == "stopped" then finding("note"; "data"; "the local member is stopped, \($last_write)")
+      + {remedy: "to read its revision, run triage.sh --deep"}
+    elif .state == "absent" then finding("problem"; "data"; "this host has no etcd data")
+    elif .state == "unread" then finding("unknown"; "data"; "could not read the local etcd revision")
+      + {remedy: "run triage.sh --limit 10 as root"}
+    else empty end;
+
+def tool_findings:
+  (.tools | to_entries[] | select(.value.state != "ok")
+    | (.key | startswith("etcd")) as $is_etcd | (.key + if $is_etcd then " 3.6" else "" end) as $expected
+    | finding("problem"; "tools"; "\($expected) is not installed") + {$expected, found: .value.state}
+      + if $is_etcd then {remedy: "get it from https://github.com/etcd-io/etcd/releases"} else {} end),
+  (select(.has_all_tool_results | not) | finding("unknown"; "tools"; "could not check the tools within \($limit) s"));
+
+def recovery_finding:
+  select(.state | IN("returned", "closed", "undone") | not)
+  | finding("note"; "recoveries"; "recovery \(.folder) is unfinished on this host") + {remedy: "bash recover.sh --status"};
+
+# Only status 78 disproves a claim. Any other failure leaves it open.
+def check_finding:
+  (.name | split(".")[0]) as $about
+  | if .status == 0 then finding("ok"; $about; .claim)
+    elif .status == 78 then finding("problem"; $about; .error) + {remedy: .fix}
+    elif .status == null then finding("unknown"; $about; "timed out verifying that \(.claim)") + {remedy: "add --limit 60"}
+    else finding("unknown"; $about; "could not verify that \(.claim): \(.error // .last_line // "status \(.status)")")
+      + {remedy: .fix} end;
+
+# Backups are verified in turn, so all but the first that timed out were never reached.
+def reportable_checks:
+  . - (map(select(.status == null and (.name | startswith("snapshot.")))) | sort_by(.name | length, .) | .[1:]);
+
+read_probes | read_facts | verdict as $verdict
+| {
+    format: "evidence/1", time: (now | todate), $cluster, $inventory, $host,
+    machine: {name: $hostname, $bash, root: $is_root}, $verdict,
+    hosts: (.hosts | map({(.id): del(.row, .id, .service, .address, .peerPort, .voters)}) | add),
+    data, certificates, tools, services, snapshots, recoveries,
+    unanswered: [.checks[] | select(.status == null).name],
+    findings: [
+      (.hosts[] | select(.mode == "server") | server_finding($verdict), clock_finding), membership_finding, service_finding,
+      (.data | data_finding), tool_findings, (.recoveries[] | recovery_finding), (.checks | reportable_checks[] | check_finding)
+      | .what |= gsub("[[:cntrl:]]"; " ")
+    ]
+  } + .extra
+| del(.. | nulls)
+JQ
+
+read -rd '' REPORT_JQ <<'JQ' || true
+# Formats evidence for the terminal: the verdict, the findings from worst to best, and the next command.
+
+def next_command:
+  .host as $host
+  | if .data.state == "client" or any(.hosts | del(.[$host])[]; .etcd | IN(null, "silent") | not) then
+      "Next: on every server that is up, run: bash triage.sh --json >~/evidence-HOST.json",
+      "Then copy the files to one host and run: bash triage.sh --compare ~/evidence-*.json"
+    elif .data.state == "absent" then
+      "Next: recover on a server that still has its data. If there is none: bash recover.sh --from "
+        + ([.snapshots[] | select(.ca != null)] | max_by(.revision)
+          | if . == null then "FILE" else (.path | @sh) + if .kind == "encrypted" then " --identity KEYFILE" else "" end end)
+    else "Next: no other server is reachable, so recover on this one: bash recover.sh" end;
+
+.verdict.words,
+(({problem: "ERROR  ", unknown: "UNKNOWN", note: "NOTE   ", ok: "OK     "} | to_entries[]) as $level
+  | .findings[] | select(.level == $level.key)
+  | "\($level.value)  \(.what)", "         Fix: \(.remedy | values)"),
+(select(.verdict.state == "lost") | next_command)
+JQ
+
+read -rd '' COMPARE_JQ <<'JQ' || true
+# Ranks the server hosts and their backups by etcd revision, and recommends a recovery host.
+# Input: [{file, evidence}], or {file, problem} for a file that could not be parsed.
+# Arguments: $now (epoch seconds), $without (hosts to exclude), $preferred (the host that wins a tie).
+# Any problem makes the recommended host null, because a wrong choice loses committed writes.
+
+def comma_list: join(", ");
+def plural($noun): "\(.) \($noun)\(if . == 1 then "" else "s" end)";
+def duration:
+  if . < 100 then plural("second")
+  elif . < 6000 then . / 60 | round | plural("minute")
+  elif . < 200000 then . / 3600 | round | plural("hour")
+  else . / 86400 | round | plural("day") end;
+def epoch: fromdateiso8601? // null;
+def format_time: if . == null then "unknown" else sub("T"; " ") | sub("Z$"; " UTC") end;
+def position: "revision \(.revision)" + if .raftIndex then ", raft index \(.raftIndex)" else "" end;
+def origin: {running: "reported by its etcd", copy: "read from a copy"}[.state] // "seen from \(.observer)";
+
+def is_evidence:
+  type == "object" and .format == "evidence/1" and all(.host, .cluster, .time; type == "string")
+  and (.time | epoch) != null and (.hosts | type) == "object";
+
+def validate_file:
+  if .problem != null or (.evidence | is_evidence) then .
+  else {file, problem: "not the output of triage.sh --json (format evidence/1)"} end;
+
+# An observation is what one report says about one server host: its own, or a peer.
+def stamp: {observer: .host, time, at: (.time | epoch)};
+def own_observation: {state: "unread"} + (.data // {}) + {host, etcd: .hosts[.host].etcd} + stamp;
+def peer_observations:
+  . as $report | .hosts | to_entries[] | select(.value.mode == "server" and .key != $report.host)
+  | .value + {state: "seen", host: .key} + ($report | stamp);
+def latest: sort_by(.at, .etcd == "leader") | last;
+
+# Lists the server hosts in inventory order.
+def server_ids:
+  reduce (.[].hosts | to_entries[] | select(.value.mode == "server") | .key) as $id ([]; . + ([$id] - .));
+
+# Picks the observation that counts for a host: its own latest, or else that of a peer.
+# A revision that --deep read stays valid until the data is written again.
+def summarize_host($id; $reports):
+  ([$reports[] | own_observation | select(.host == $id)] | sort_by(.at)) as $own
+  | ([$reports[] | peer_observations | select(.host == $id)] | sort_by(.at)) as $remote
+  | ($own | last) as $current
+  | ([$own[] | select(.state == "copy" and .lastWrite == $current.lastWrite)] | last) as $from_copy
+  | ([$remote[] | select(.revision != null)] | last) as $from_peer
+  | if $current.state == "stopped" and $from_copy != null then $from_copy
+    elif $current != null and ($current.state != "unread" or $from_peer == null) then $current
+    else $from_peer // ($remote | last) // {host: $id, state: "unknown"} end
+  | .observations = $own + $remote
+  | .reachable = any($remote[]; .etcd | IN(null, "none", "silent") | not);
+
+# Sorts the hosts with a known revision, best first. The raft index only breaks ties, and only if all tied hosts report one.
+def rank_hosts:
+  map(select(.revision != null)) | group_by(-.revision)
+  | map(all(.raftIndex != null) as $comparable | to_entries
+      | sort_by(if $comparable then -.value.raftIndex else 0 end, .value.host != $preferred, .key)[].value);
+
+def is_verified: .revision != null and .ca != null and (.kind == "raw" or .checksum == "good");
+def is_damaged: .checksum == "bad" or .kind == "broken";
+
+# Describes what is lost by restoring this source instead of the best one.
+def loss($best):
+  ($best.revision - .revision) as $gap
+  | (if .lastWrite and $best.lastWrite then ($best.lastWrite | epoch) - (.lastWrite | epoch) else null end) as $seconds
+  | if $gap > 0 then "\($gap | plural("revision")) behind \($best.host), "
+      + if $seconds == null then "time span unknown"
+        elif $seconds <= 0 then "time span unknown (its files were modified later)"
+        else "about \($seconds | duration) of writes" end
+    elif .raftIndex and $best.raftIndex and .raftIndex < $best.raftIndex then
+      "same revision, raft index \($best.raftIndex - .raftIndex) lower"
+    else "no loss" end;
+
+# Revisions are comparable only within one cluster.
+def identity_problems($reports; $hosts):
+  ([$reports[].cluster] | unique | select(length > 1)
+    | "the files come from different clusters (\(comma_list)). Compare the files of one cluster"),
+  ([$reports[].certificates.ca // empty] | unique | select(length > 1)
+    | "the hosts have different CAs (\(map(.[0:12]) | comma_list)), so they belong to different clusters"),
+  ([$hosts[] | select(.revision != null and .clusterId != null)] | select(map(.clusterId) | unique | length > 1)
+    | "the hosts belong to different etcd clusters (\(map("\(.host): \(.clusterId)") | comma_list)), so their "
+      + "revisions cannot be compared. One of them may already have been restored");
+
+def leader_problem:
+  select(.etcd == "leader")
+  | "\(.host) has a leader: either quorum is intact or a recovery has started. Run bash recover.sh --status, "
+    + "or run triage.sh again";
+
+# Reports evidence that is out of date, or that another observation contradicts.
+def stale_problems($newest):
+  . as $host | (.observations | latest) as $latest
+  | (select(.state != "seen" and .at != null and .at < $newest - 12 * 3600)
+      | "the evidence from \(.host) is \($newest - .at | duration) older than the newest. Collect it again"),
+    (select(.etcd == "leader" and $latest.etcd != "leader")
+      | "\(.host) had a leader at \(.time | format_time), but \($latest.observer) saw none later. Collect its "
+        + "evidence again or, if it is down, exclude it with --without \(.host)"),
+    (select(.revision != null) | .observations
+      | map(select(.revision != null and .revision > $host.revision)
+          | select(.clusterId == null or $host.clusterId == null or .clusterId == $host.clusterId))
+      | select(length > 0) | (map(.revision) | max) as $highest
+      | if any(.at > $host.at) then "\($host.host) has advanced from revision \($host.revision) to \($highest) since "
+          + "\($host.time | format_time). Collect its evidence again"
+        else "\($host.host) went back from revision \($highest) to \($host.revision) at \($host.time | format_time). "
+          + "Its data was replaced" end);
+
+# A host that is up with an unknown revision may be ahead of the best known one.
+def unknown_revision_problem($best):
+  "or exclude it with --without \(.host)" as $alternative
+  | if .state == "stopped" then "\(.host) is stopped and its revision is unknown"
+      + (if .raftIndexAtLeast and $best.raftIndex and .raftIndexAtLeast > $best.raftIndex then
+          ". It is ahead of \($best.host), at raft index \(.raftIndexAtLeast) or higher" else "" end)
+      + ". Run bash triage.sh --json --deep there, \($alternative)"
+    elif .state == "unread" then
+      "the revision of \(.host) could not be read. Run triage.sh --limit 10 there as root, \($alternative)"
+    elif .state != "absent" and .reachable then
+      "\(.host) is up but its revision is unknown. Run triage.sh there, \($alternative)"
+    else empty end;
+
+def host_notes($hosts; $ranking):
+  ([$hosts[] | select(.revision == null and (.reachable | not) and (.state | IN("seen", "unknown"))).host]
+    | select(length > 0)
+    | "unreachable and not compared: \(comma_list). If you can still log in to one, run triage.sh there first"),
+  ($hosts[] | select(.state == "absent") | "\(.host) has no etcd data"),
+  ([$ranking[] | select(.clusterId == null).host] | select(length > 0)
+    | "the etcd cluster ID of \(comma_list) is unknown and was not compared. Run triage.sh --limit 10"),
+  ([$ranking[] | select(.revision == $ranking[0].revision and .raftIndex == $ranking[0].raftIndex).host]
+    | select(length > 1) | "\(comma_list) are tied. Any of them can be the recovery host"),
+  ($without | select(length > 0) | "excluded from the comparison: \(comma_list)");
+
+def collection_notes($reports):
+  ([$reports[].time | epoch] | select(length > 0)
+    | (max - min | select(. > 1800)
+        | "the files were collected \(duration) apart. A host that kept running may have advanced since"),
+      ($now - max | select(. > 3600)
+        | "the newest evidence is \(duration) old. Collect it again if any host has run since")),
+  ([$reports[].inventory] | unique | select(length > 1) | "the files come from bundles of different inventories");
+
+# An unverified backup is never recommended, but the operator must know if it could be the best source.
+def unverified_backup_note($best):
+  select((is_verified or is_damaged | not) and (.revision == null or $best.revision == null or .revision > $best.revision))
+  | "backup \(.path) on \(.host) (revision \(.revision // "unknown")) is not verified and was not compared. Run triage.sh "
+    + if .kind == "encrypted" then "--identity KEYFILE there" else "--limit 60 there" end;
+
+# Repeats the problems of the recovery host, except those that any quorum loss causes.
+def local_notes($reports; $host):
+  [$reports[] | select(.host == $host)] | max_by(.time) | .findings[]?
+  | select(.level == "problem" and (.about | IN("hosts", "controlPlane") | not))
+  | "on \($host): \(.what)";
+
+def format_lines($reports):
+  . as $result
+  | "Compared \($reports | length | plural("file")) from cluster \($reports[0].cluster // "unknown"), collected "
+      + ([$reports[].time] | [min, max] | unique | map(format_time) | join(" to ")),
+    (.ranking | to_entries[] | (.key + 1) as $rank | .value
+      | "\($rank). \(.host): \(position), last write \(.lastWrite | format_time), \(.source)"
+        + if .host == $result.host and $result.snapshot == null then "" else "; \(.loss)" end),
+    (.snapshots[] | "   backup \(.path) on \(.host): revision \(.revision), taken \(.written | format_time)"
+        + if .host == $result.host and .path == $result.snapshot.path then "" else "; \(.loss)" end),
+    "NOTE: \(.notes[])",
+    "ERROR: \(.problems[])",
+    if .host == null then "No recovery host is recommended. Fix the errors above and compare again."
+    else "Recover on \(.host): \(.because)." end;
+
+map(validate_file) as $files
+| [$files[] | select(.problem == null).evidence] as $reports
+| ([$reports[].time | epoch] | max) as $newest
+| [($reports | server_ids) - $without | .[] | summarize_host(.; $reports)] as $hosts
+| ($hosts | rank_hosts) as $ranking
+| [$reports[] | select(.host | IN($without[]) | not) | .host as $host | .snapshots[]?
+    | . + {$host, lastWrite: .written}] as $backups
+| ($backups | map(select(is_verified)) | unique_by([-.revision, .host, .path])) as $verified
+| [$verified[] | select($ranking == [] or .revision > $ranking[0].revision)][0] as $best_backup
+# With nothing to compare it with, the only host that has data needs no revision.
+| ([$hosts[] | select((.state | IN("stopped", "unread")) or (.state != "absent" and .reachable))]
+    | if length == 1 and $ranking == [] and $verified == [] and .[0].state != "seen" then .[0] else null end) as $sole_host
+| ($best_backup // $ranking[0] // $sole_host) as $best
+| [
+    ($files[] | select(.problem != null) | "\(.file): \(.problem). Collect it again, or omit the file"),
+    (select($reports == []) | "there is no evidence to compare. Run bash triage.sh --json on each host"),
+    identity_problems($reports; $hosts),
+    # Restoring next to a leader causes split brain, even if that host is excluded.
+    ([$reports[] | own_observation, peer_observations] | group_by(.host)[] | latest | leader_problem),
+    ($hosts[] | stale_problems($newest)),
+    ($hosts[] | select(.revision == null and .host != $sole_host.host) | unknown_revision_problem($ranking[0])),
+    (select($reports != [] and $best == null)
+      | "no host has readable data or a verified backup. Restore a backup with bash recover.sh --from FILE")
+  ] as $problems
+| if $problems != [] then {host: null, because: null, snapshot: null}
+  elif $best_backup != null then
+    {host: $best.host, because: "its backup has the highest revision, \($best.revision)", snapshot: ($best | {path, revision})}
+  elif $sole_host != null then {host: $best.host, because: "it is the only host known to have data", snapshot: null}
+  else {host: $best.host, snapshot: null,
+    because: "it has the highest revision of the hosts compared (\([$ranking[] | "\(.host): \(.revision)"] | comma_list))"}
+  end
+| .problems = $problems
+| .notes = [host_notes($hosts; $ranking), collection_notes($reports), ($backups[] | unverified_backup_note($best)),
+    local_notes($reports; $best.host)]
+| .ranking = [$ranking[] | {host, revision, raftIndex, clusterId, lastWrite, time, source: origin, loss: loss($best)}]
+| .snapshots = [$verified[] | {host, path, revision, written, loss: loss($best)}]
+| .lines = [format_lines($reports)]
+JQ
+
+# ---- functions
+
+# Checks the backups named by --from and the inventory, the newest local ones, and snapshots of earlier recoveries.
+start_backup_checks() {
+  local listing file count=0
+  local -a newest
+  local -A seen=()
+  listing=$(list_backup_files)
+  mapfile -t -n 10 newest <<<"${listing}"
+  for file in "${OPTIONS[--from]:-}" "${PLANNED_BACKUP}" "${newest[@]}" "${DATA_DIR}"/plan-recovery/*/snapshot.db; do
+    if [[ ! -f "${file}" || -n "${seen["${file}"]:-}" ]]; then continue; fi
+    seen["${file}"]='yes'
+    count=$((count + 1))
+    start_check "snapshot.${count}" "backup ${file} is intact" check_backup_file "${file}" "${count}"
+  done
+}
+
+get_backup_kind() {
+  local file="$1"
+  local format size
+  format=$(get_backup_format "${file}")
+  size=$(stat -L -c %s -- "${file}")
+  if [[ "${format}" != 'snapshot' ]]; then
+    echo "${format}"
+  elif ((size % 512 == 0)); then
+    echo raw
+  else
+    echo saved
+  fi
+}
+
+check_backup_file() {
+  local file="$1" number="$2"
+  local directory="${SCRATCH}/backup.${number}" status=0 kind manifest backup_ca own_ca
+  printf 'path %s\n' "${file}"
+  stat -L -c $'bytes %s\nmodified %Y' -- "${file}"
+  kind=$(get_backup_kind "${file}")
+  echo "kind ${kind}"
+  if [[ "${kind}" == 'archive' ]] && manifest=$(tar -xOf "${file}" --occurrence manifest.json); then
+    echo "manifest ${manifest//$'\n'/}"
+  fi
+
+  # One at a time, so that the first is verified even if the time runs out.
+  while ((number > 1)) && [[ ! -e "${SCRATCH}/probes/snapshot.$((number - 1)).status" ]]; do sleep 0.1; done
+  if is_one_of "${kind}" saved raw; then require_etcd_tools 'etcdutl'; fi
+  open_backup "${file}" "${directory}" & # in a condition, errexit would not apply to it
+  wait "$!" || status="$?"
+  if ((status == 78)) && [[ "${kind}" == 'saved' ]] && ! has_valid_trailer "${file}"; then
+    echo 'checksum bad'
+  elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # there, the key may be at fault
+    echo 'kind broken'
+  fi
+  if ((status != 0)); then exit "${status}"; fi
+
+  manifest=$(<"${directory}/manifest.json")
+  echo "manifest ${manifest//$'\n'/}"
+  if [[ "${kind}" != 'raw' ]]; then echo 'checksum good'; fi
+  backup_ca=$(jq -r .ca <<<"${manifest}")
+  if own_ca=$(get_ca_fingerprint certificates/ca.crt) && [[ "${own_ca}" != "${backup_ca}" ]]; then
+    die 78 "${file} belongs to a cluster with another CA" 'use a backup of this cluster'
+  fi
+  echo "ca \"${backup_ca}\""
+}
+
+# Prints the ranking and the next command. Exits with 78 if no host can be recommended.
+compare_evidence() {
+  local file inputs='' excluded now preferred comparison host backup
+  for file in "$@"; do
+    if [[ ! -r "${file}" || -d "${file}" ]]; then die 78 "cannot read ${file}" 'name the files written by triage.sh --json'; fi
+    inputs+=$(jq -Rs --arg file "${file}" 'try {$file, evidence: fromjson} catch {$file, problem: "not valid JSON"}' -- "${file}")
+  done
+  excluded=$(jq -Rc 'split(",")' <<<"${OPTIONS[--without]:-}")
+  printf -v now '%(%s)T' -1
+  preferred=$(get_planned_host "${SELF%/*}")
+  comparison=$(jq -s --argjson now "${now}" --argjson without "${excluded}" --arg preferred "${preferred}" \
+    "${COMPARE_JQ}" <<<"${inputs}")
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then printf '%s\n' "${comparison}"; else jq -r '.lines[]' <<<"${comparison}"; fi
+
+  host=$(jq -r '.host // empty' <<<"${comparison}")
+  if [[ -z "${host}" ]]; then exit 78; fi
+  backup=$(jq -r '.snapshot.path // empty' <<<"${comparison}")
+  print_recovery_command "${host}" "${backup}" | print_report
+}
+
+# Prints the recovery host of the plan in a directory, or nothing.
+get_planned_host() {
+  local directory="$1"
+  jq -r .recovery.host "${directory}/plan.json" 2>/dev/null || true
+}
+
+print_recovery_command() {
+  local host="$1" backup="$2"
+  local directory planned_host
+  for directory in "${SELF%/*}" "${SELF%/*}/${host}" "${SELF%/*/*}/${host}"; do
+    planned_host=$(get_planned_host "${directory}")
+    if [[ "${planned_host}" == "${host}" ]]; then
+      echo "Bundle: ${directory}"
+      echo "Next: on ${host}, in its copy of that directory, run: bash recover.sh${backup:+ --from ${backup@Q}}"
+      return
+    fi
+  done
+  echo "Next: this bundle has no plan for ${host}. On a workstation, run plan choose with the same files and the inventory."
+}
+
+# Sets the variables that describe this host, and changes to its data directory.
+load_local_host() {
+  local row
+  row=$(get_local_endpoint)
+  read -r _ MODE SERVICE ADDRESS API_URL _ _ DATA_DIR <<<"${row}"
+  cd -P -- "${DATA_DIR}" 2>/dev/null || cd -- "${SCRATCH}"
+  load_credentials "${DATA_DIR}" || true # the certificates are enough
+}
+
+start_data_probes() {
+  start_probe recoveries collect_recoveries
+  if [[ "${MODE}" == 'client' ]]; then return; fi
+  start_probe data collect_data_files
+  if [[ -d certificates ]]; then start_check certificates 'the etcd certificates are valid' check_certificates; fi
+  start_backup_checks
+}
+
+collect_service_state() {
+  local field="$1"
+  local state
+  state=$(get_service_state)
+  echo "state ${state}"
+  printf 'evidence {"controlPlane": {"%s": "%s"}}\n' "${field}" "${state/stopped/gone}"
+}
+
+collect_tools() {
+  local name
+  local -a etcd_tools=('etcdctl')
+  if [[ "${MODE}" == 'server' ]]; then etcd_tools+=('etcd' 'etcdutl'); fi
+  for name in "$@" "${etcd_tools[@]}"; do
+    if ! type -P "${name}" >/dev/null; then
+      echo "${name} missing"
+    elif is_one_of "${name}" "${etcd_tools[@]}" && ! (require_etcd_tools "${name}") 3>/dev/null; then
+      echo "${name} unusable"
+    else
+      echo "${name} ok"
+    fi
+  done
+}
+
+check_certificates() {
+  local fingerprint name expiry
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+  echo "fingerprint \"${fingerprint}\""
+  for name in ca etcd-user etcd-server; do
+    if expiry=$(get_earliest_expiry "certificates/${name}.crt"); then echo "${name} ${expiry}"; fi
+  done
+  require_valid_certificates certificates
+}
+
+# Reads only file metadata, because a running etcd holds the database.
+collect_data_files() {
+  local database='etcd/member/snap/db' lock_status=0
+  local -a logs=(etcd/member/wal/*.wal) raft_snapshots=(etcd/member/snap/*.snap)
+  if [[ ! -f "${database}" ]]; then
+    printf '%s\n' 'database absent' 'inUse false'
+    return
+  fi
+  echo 'database file'
+  flock --shared --nonblock --conflict-exit-code 75 "${database}" true || lock_status="$?"
+  if ((lock_status == 0)); then echo 'inUse false'; elif ((lock_status == 75)); then echo 'inUse true'; fi
+  date -u -r "${database}" '+lastWrite %FT%TZ'
+  stat -L -c 'databaseBytes %s' "${database}"
+  if [[ "${logs[-1]}" =~ -([0-9a-f]{16})\.wal$ ]]; then # named after the index that follows the previous file
+    echo "logFiles ${#logs[@]}"
+    echo "raftIndexAtLeast $((16#${BASH_REMATCH[1]} > 0 ? 16#${BASH_REMATCH[1]} - 1 : 0))"
+  fi
+  if [[ "${raft_snapshots[-1]}" =~ ([0-9a-f]{16})-([0-9a-f]{16})\.snap$ ]]; then
+    echo "snapTerm $((16#${BASH_REMATCH[1]}))"
+    echo "snapIndex $((16#${BASH_REMATCH[2]}))"
+  fi
+  du -sb etcd/member/ | awk '{ print "bytes", $1 }'
+}
+
+collect_recoveries() {
+  local directory state marker
+  for directory in plan-recovery/*-[0-9]*; do
+    if [[ ! -e "${directory}/id" && ! -d "${directory}/before" ]]; then continue; fi
+    state='begun'
+    # Each pair is a marker and the state that it proves, in the order in which they appear.
+    for marker in before/etcd:restored started:started cleared:cleared returned:returned '*-reattach-on-*.done:returned' \
+      '*-join-on-*.done:returned' '*-verify-on-*.done:closed' closed:closed superseded:closed undone:undone; do
+      if compgen -G "${directory}/${marker%:*}" >/dev/null; then state="${marker#*:}"; fi
+    done
+    echo "${directory##*/} ${state}"
+  done
+}
+
+create_copy_dir() {
+  local parent="$1"
+  local resolved
+  resolved=$(realpath -m -- "${parent}")
+  if [[ "${parent}" != /* || "${resolved}/" == "${PWD}/"* ]] \
+    || ! COPY_DIR=$(mktemp -d "${resolved}/plan-triage.XXXXXXXX" 2>/dev/null); then
+    die 64 "cannot copy the data to ${parent}" "give --deep the absolute path of a writable directory outside ${DATA_DIR}"
+  fi
+}
+
+# A stopped member's log may be ahead of its database, so only etcd can tell its revision. It runs on a copy.
+check_stopped_member() {
+  local client_url='http://127.0.0.1:32379' peer_url='http://127.0.0.1:32380'
+  local etcd_pid last_line
+  if [[ ! -f etcd/member/snap/db ]] || ! flock --shared --nonblock etcd/member/snap/db true; then
+    die 75 '--deep was skipped: the etcd data is in use or missing' 'use it only on a stopped member'
+  fi
+  if is_listening "${client_url}"; then die 75 "${client_url} is in use" 'wait for the other script to finish'; fi
+  require_etcd_tools 'etcd'
+  require_space_for_copy
+  cp -aL --sparse=always -- etcd "${COPY_DIR}/etcd"
+  etcd --name "${HOST}" --data-dir "${COPY_DIR}/etcd" --force-new-cluster --listen-client-urls "${client_url}" \
+    --advertise-client-urls "${client_url}" --listen-peer-urls "${peer_url}" >"${COPY_DIR}/log" 2>&1 &
+  etcd_pid="$!"
+  until http_request 5 "${client_url}/metrics" | filter_metrics | grep -E '^(revision|keys|memberId) '; do
+    if [[ ! -d "/proc/${etcd_pid}" ]]; then
+      last_line=$(grep -m 1 -E '"level":"(panic|fatal)"|^panic' "${COPY_DIR}/log") || last_line='no error was logged'
+      die 78 "etcd does not start on a copy of the data: ${last_line:0:300}" \
+        'recover on another server, or run bash recover.sh here: it lists the backups if the data is unusable'
+    fi
+    sleep 0.5
+  done
+  http_request 5 --include "${peer_url}/members" || true
+  kill -KILL "${etcd_pid}"
+}
+
+require_space_for_copy() {
+  local size free memory
+  size=$(du -skL etcd | cut -f 1)
+  free=$(df -k --output=avail -- "${COPY_DIR}" | tail -n 1)
+  memory=$(awk '$1 == "MemAvailable:" { print $2 }' /proc/meminfo)
+  if [[ "${COPY_DIR}" == /dev/shm/* ]] && ((memory < free)); then free="${memory}"; fi
+  if ((free < size * 2 + 65536)); then
+    die 75 "${COPY_DIR%/*} has $((free)) KiB free, too little to open a copy of ${size} KiB" \
+      'name a directory on a larger disk: bash triage.sh --deep DIR'
+  fi
+}
+
+start_network_probes() {
+  local row mode api_url client_url peer_url
+  for row in "${!ENDPOINTS[@]}"; do
+    read -r _ mode _ _ api_url client_url peer_url _ <<<"${ENDPOINTS[row]}"
+    if [[ "${mode}" == 'server' ]]; then
+      start_probe "client.${row}" collect_health "${client_url}"
+      start_probe "metrics.${row}" collect_metrics "${client_url}"
+      start_probe "peer.${row}" collect_membership "${peer_url}" "${SCRATCH}/probes/metrics.${row}"
+    elif ((row >= 100)); then
+      continue # clients do not affect the verdict, and too many probes would starve the others
+    fi
+    start_probe "api.${row}" collect_api_status "${api_url}"
+  done
+}
+
+# Ends the probe unless the port is open. Unlike is_listening, it tells a refusal, which proves that the machine is up,
+# from silence. Bash reports the errno only as text.
+require_open_port() {
+  local endpoint="${1#*://}"
+  local error
+  endpoint="${endpoint//[][]/}"
+  echo 'port unreachable' # stands if the attempt times out
+  if error=$({ : <"/dev/tcp/${endpoint%:*}/${endpoint##*:}"; } 2>&1); then
+    echo 'port open'
+    return
+  fi
+  if [[ "${error}" == *'Connection refused'* ]]; then echo 'port closed'; fi
+  exit 0
+}
+
+collect_api_status() {
+  local url="$1"
+  require_open_port "${url}"
+  api_request "${LIMIT}" -o /dev/null -w 'http %{http_code}\n' "${url}/v1/hosts"
+}
+
+collect_health() {
+  local url="$1"
+  require_open_port "${url}"
+  etcd_http_request "${LIMIT}" -S --include "${url}/health?exclude=NOSPACE&exclude=CORRUPT"
+  printf '\nreceived %(%s)T\n' -1
+  # The header of this response has the raft term. It needs neither a leader nor a login.
+  etcd_http_request "${LIMIT}" --data-binary '{"linearizable": false}' "${url}/v3/cluster/member/list"
+}
+
+collect_metrics() {
+  local url="$1"
+  etcd_http_request "${LIMIT}" "${url}/metrics" | filter_metrics
+}
+
+filter_metrics() {
+  sed -n -e 's/^etcd_server_has_leader /hasLeader /p' \
+    -e 's/^etcd_debugging_mvcc_current_revision /revision /p' \
+    -e 's/^etcd_debugging_mvcc_keys_total /keys /p' \
+    -e 's/^etcd_server_proposals_applied_total /raftIndex /p' \
+    -e 's/^etcd_server_proposals_committed_total /committed /p' \
+    -e 's/^etcd_mvcc_db_total_size_in_bytes /databaseBytes /p' \
+    -e 's/^etcd_server_id{server_id=\("[0-9a-f]*"\)}.*/memberId \1/p'
+}
+
+collect_membership() {
+  local url="$1" metrics_file="$2"
+  local revision
+  require_open_port "${url}"
+  etcd_http_request "${LIMIT}" --http1.1 --include "${url}/members"
+  # Asking for the revision here makes the member hash all of its keys, so give the metrics a head start.
+  sleep 0.5
+  if [[ ! -s "${metrics_file}" ]]; then
+    revision=$(get_revision_from_peer "${url}")
+    printf '\nrevision %s\n' "${revision}"
+  fi
+}
+
+# Phase 1 can revive only a Swarm that this machine still manages, unlocked and with a valid certificate.
+check_swarm() {
+  local state docker_root complaint
+  local start_over='if no other manager is left, run docker swarm leave --force; phase 1 then creates a new Swarm'
+  if ! DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>"${SCRATCH}/docker-error"); then DOCKER_INFO='{}'; fi
+  state=$(get_swarm_state)
+  echo "evidence {\"swarm\": {\"state\": \"${state}\"}}"
+  complaint=$(get_docker_info '.ServerErrors[0] // .Swarm.Error')
+  if [[ "${state}" == 'down' ]]; then
+    die 75 "Docker does not respond: ${complaint:-$(<"${SCRATCH}/docker-error")}" 'systemctl status docker'
+  fi
+
+  docker_root=$(get_docker_info .DockerRootDir)
+  if has_expired "${docker_root}/swarm/certificates/swarm-node.crt"; then
+    die 78 "this node's Swarm certificate has expired, so the Swarm cannot be revived here" "check the clock; ${start_over}"
+  elif [[ "${state}" != 'locked' ]] && grep -qs ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    echo 'evidence {"swarm": {"autolocked": true}}'
+    die 78 'the Swarm is autolocked, so it cannot be revived' \
+      "while it has a leader, run docker swarm update --autolock=false; ${start_over}"
+  fi
+  case "${state}:${MODE}" in
+    manager:* | worker:client) ;;
+    leaderless:* | recovering:*) die 78 'this Swarm manager cannot reach a leader' \
+      'start the other managers; if most are lost, phase 1 revives the Swarm' ;;
+    worker:*) die 78 'this server is a Swarm worker, so it cannot be the recovery host' \
+      "promote it with docker node promote; ${start_over}" ;;
+    inactive:*) die 78 'this machine is not in a Swarm' \
+      'recover on a surviving manager if there is one; here, phase 1 needs the stack file or a backup archive to create a new Swarm' ;;
+    locked:*) die 78 'the Swarm is locked' 'docker swarm unlock' ;;
+    pending:*) die 75 'this machine is still connecting to its Swarm' 'run triage.sh again in a minute' ;;
+    *) die 78 "the Swarm is in state ${state}: ${complaint}" "systemctl restart docker; ${start_over}" ;;
+  esac
+}
+
+get_swarm_state() {
+  local node
+  node=$(get_docker_info '.Swarm | "\(.LocalNodeState // ""):\(.ControlAvailable)"')
+  case "${node}" in
+    :*) echo down ;;
+    active:true) if docker_once node ls --quiet >/dev/null 2>&1; then echo manager; else echo leaderless; fi ;;
+    active:*) echo worker ;;
+    pending:true) echo recovering ;;
+    *) echo "${node%:*}" ;;
+  esac
+}
+
+has_expired() {
+  local certificate="$1"
+  local expiry now
+  printf -v now '%(%s)T' -1
+  expiry=$(get_earliest_expiry "${certificate}") && ((expiry < now))
+}
+
+collect_replicas() { docker_once service ls --format '{{.Name}} {{.Replicas}}'; }
+
+# Runs a command in the background. Its output goes to probes/NAME, and its exit status to NAME.status. A probe that
+# times out has no status, but what it printed until then still counts.
+start_probe() {
+  local result="${SCRATCH}/probes/$1"
   (
-    trap 'echo "$?" >"${file}.status"' EXIT
+    trap 'echo "$?" >"${result}.status"' EXIT
     "${@:2}"
-  ) >"${file}" 2>&1 </dev/null &
+  ) >"${result}" 2>&1 3>&1 </dev/null &
 }
 
-check() { # NAME TEXT COMMAND...: TEXT is what it proves
-  printf '%s\n' "$2" >"${room}/$1.proves"
-  question "$1" "${@:3}"
+# Starts a probe that becomes a finding: the claim if it succeeds, otherwise the error that it exits with.
+start_check() {
+  local name="$1" claim="$2"
+  printf '%s\n' "${claim}" >"${SCRATCH}/probes/${name}.claim"
+  start_probe "${name}" "${@:3}"
 }
 
-await_answers() { # SECONDS
-  local running
-  sleep "$1" &
-  running=$(jobs -r)
-  while [[ "${running}" == *$'\n'* && -d "/proc/$!" ]]; do # the sleep itself is the last one
-    sleep 0.1
-    running=$(jobs -r)
-  done
-  disown -a # otherwise bash says what was killed
-  end_children "$$"
+wait_for_probes() {
+  local seconds="$1"
+  local timer running
+  sleep "${seconds}" &
+  timer="$!"
+  while running=$(jobs -rp) && [[ "${running}" != "${timer}" && -d "/proc/${timer}" ]]; do sleep 0.1; done
+  disown -a # or bash would report each killed job
+  kill_descendants "$$"
 }
 
-end_children() { # PID: and theirs
+# Each parent is stopped first, so that it cannot report its child's death as a result.
+kill_descendants() {
+  local parent="$1"
   local child children=''
-  read -r children <"/proc/$1/task/$1/children" || true
+  read -r children <"/proc/${parent}/task/${parent}/children" || true
   for child in ${children}; do
-    end_children "${child}"
+    kill -STOP "${child}" || continue
+    kill_descendants "${child}"
     kill -KILL "${child}" || true
   done
 } 2>/dev/null
 
-get() { curl -q -sS --globoff --noproxy '*' --max-time "${limit}" "$@"; }
-
-knock() { # ADDRESS:PORT
-  local address="${1//[][]/}"
-  : <"/dev/tcp/${address%:*}/${address##*:}"
+remove_probe_files() {
+  disown -a
+  kill_descendants "$$"
+  rm -rf -- "${SCRATCH:?}" ${COPY_DIR:+"${COPY_DIR}"}
 }
 
-read_metrics() { # ETCD_CLIENT
-  get "${ETCD_TLS[@]}" "$1/metrics" \
-    | grep -E '^etcd_(server_has_leader|server_proposals_applied_total|debugging_mvcc_current_revision) '
-}
-
-swarm_has_leader() { # MODE
-  local text
-  text=$(docker info --format '{{.DockerRootDir}}')
-  ! grep -qs ENCRYPTED "${text}/swarm/certificates/swarm-node.key" || stop 'the Swarm is autolocked' \
-    'while it has a leader: docker swarm update --autolock=false. Phase 1 could not revive it'
-  text=$(read_leader)
-  [[ "${text}" == 'leader' || "$1" == 'client' ]] || stop 'Docker answers, and its Swarm has no leader' \
-    'phase 1 revives it if its quorum is lost'
-}
-
-read_ca() { openssl x509 -in certificates/ca.crt -outform der | sha256sum | sed 's/^/ca /; s/ *-$//'; }
-
-read_data() { # what the files of this member say
-  local log db='etcd/member/snap/db'
-  [[ -f "${db}" ]] || return 0
-  log=$(find etcd/member/wal -name '*-*.wal' | sort | tail -n 1)
-  log="${log##*-}" # the raft index of its first entry
-  printf 'raftIndexAtLeast %d\n' "0x${log%.wal}"
-  date -u -r "${db}" '+lastWrite %FT%TZ'
-  flock --shared --nonblock "${db}" echo 'inUse false' || echo 'inUse true' # etcd holds this lock while it runs
-}
-
-ask_snapshots() { # the one of the inventory, and the newest ten that our scripts have saved here
-  local path number=0 found
-  found=$(find "${DATA}/plan-recovery" -maxdepth 2 -name '*.db' -type f -printf '%T@ %p\n' | sort -rn) || true
-  while read -r _ path && ((number <= 10)); do
-    number=$((number + 1))
-    [[ ! -f "${path}" ]] || check "snapshot.${number}" "${path} is complete and of this cluster" read_snapshot "${path}"
-  done <<<"- ${SNAPSHOT}"$'\n'"${found}"
-}
-
-read_snapshot() { # PATH
-  local size
-  size=$(stat -L -c %s -- "$1")
-  printf 'path %s\nkind %s\n' "$1" "$( ((size % 512)) && echo saved || echo raw)"
-  date -u -r "$1" '+written %FT%TZ'
-  is_snapshot "$1" ''
-  echo 'checksum good'
-  read_ca
-  etcdutl snapshot status -w json -- "$1" | jq -r '"revision \(.revision)"'
-}
-
-# read_copy DIRECTORY: the log of a stopped member may reach further than its database, so etcd has to read both.
-read_copy() {
-  local need free memory copy="$1/plan-triage.$$.copy" url='http://127.0.0.1:32379' text=''
-  flock --shared --nonblock etcd/member/snap/db true || stop 'the data of this host are in use, or not there' \
-    'a member that runs has said what it holds'
-  [[ "$1/" != "${DATA}/"* ]] || stop "$1 is in the data directory" 'name another one'
-  need=$(du -sk etcd | cut -f 1)
-  free=$(df -k --output=avail "$1" | tail -n 1)
-  memory=$(awk '$1 == "MemAvailable:" { print $2 }' /proc/meminfo)
-  if [[ "$1" == '/dev/shm' ]] && ((memory < free)); then free="${memory}"; fi
-  ((free > need * 2 + 65536)) || stop "$1 has ${free} KiB free, too little for a copy of ${need} KiB" \
-    'run triage.sh --deep DIRECTORY, with one on a larger disk'
-  mkdir -- "${copy}"
-  cp -aL --sparse=always -- etcd "${copy}/etcd"
-  etcd --name "${HOST}" --data-dir "${copy}/etcd" --force-new-cluster --listen-client-urls "${url}" \
-    --advertise-client-urls "${url}" --listen-peer-urls 'http://127.0.0.1:32380' >"${copy}/log" 2>&1 &
-  until [[ "${text}" == revision* ]]; do
-    sleep 0.5
-    text=$(tail -n 1 -- "${copy}/log")
-    [[ -d "/proc/$!" ]] || stop "etcd does not start on a copy: ${text}" 'compare with other hosts'
-    text=$(curl -q -s --noproxy '*' "${url}/metrics" | sed -n 's/^etcd_debugging_mvcc_current_revision /revision /p' || true)
+# Prints the row of ENDPOINTS for this host's first address.
+get_local_endpoint() {
+  local row
+  for row in "${ENDPOINTS[@]}"; do
+    if [[ "${row%% *}" == "${HOST}" ]]; then
+      printf '%s\n' "${row}"
+      return
+    fi
   done
-  echo "${text}"
-  get --include 'http://127.0.0.1:32380/members' | sed -n 's/^X-Etcd-Cluster-Id: \([0-9a-f]*\).*/clusterId "\1"/Ip'
-  kill -KILL "$!"
 }
 
-# judge: the answers -> the evidence. NAME.status is missing if a question was not answered in time.
-judge() {
-  local asks='false'
-  [[ ! -r certificates/etcd-user.key ]] || asks='true'
-  cd -- "${room}"
-  printf '%s\n' "${ADDRESSES[@]}" >addresses
-  grep -a '' -- * | jq -Rn --arg cluster "${CLUSTER}" --arg inventory "${INVENTORY}" --arg host "${HOST}" \
-    --arg limit "${limit}" --arg name "${HOSTNAME}" --arg bash "${BASH_VERSION}" --argjson asks "${asks}" \
-    --argjson root "$((EUID == 0))" '
-  reduce (inputs | capture("^(?<name>[^:]+):(?<line>.*)$")) as $one ({}; .[$one.name] += [$one.line]) | . as $said
-  | def text($name): $said[$name] // [] | join(" ");
-    def ok($name): text($name + ".status") == "0";
-    def facts($name): [$said[$name][]? | capture("^(?<key>\\w+) (?<value>.+)$") # of lines such as: revision 4321
-      | .value as $text | {(.key): (try ($text | fromjson) catch $text)}] | add // {};
-
-  # What is known of each address, and then of each host: an address that gives an answer counts more.
-    [$said.addresses | to_entries[] | (.key | tostring) as $n | (.value | split(" ")) as [$id, $mode, $_, $address]
-      | facts("metrics." + $n) as $metrics | ($said["members." + $n] // [""]) as $answer
-      | (try ($answer[-1] | fromjson) catch null) as $list
-      | {$id, $mode, $address} + if $mode == "client" then {} else {
-          # A learner goes on naming a leader that is gone. Only one that can read from it proves a quorum.
-          etcd: (if text("api." + $n) == "200" or (text("health." + $n) | test("\"health\":\"true\"")) then "leader"
-            elif $metrics.etcd_server_has_leader == 1 then "unsettled"
-            elif $metrics.etcd_server_has_leader == 0 or $list != null then "no-leader"
-            elif text("port." + $n) | test("refused") then "closed"
-            elif ok("port." + $n) | not then "silent"
-            elif $asks | not then "unasked"
-            elif text("health." + $n) | test("^$|curl: .28") then "mute"
-            else "broken" end),
-          detail: ([$said["health." + $n][]? | select(test("^curl"))][0]),
-          clusterId: [$answer[] | capture("^x-etcd-cluster-id: (?<id>[0-9a-f]+)"; "i").id][0],
-          revision: $metrics.etcd_debugging_mvcc_current_revision,
-          raftIndex: $metrics.etcd_server_proposals_applied_total,
-          # Members vote, and not hosts: one that was just added may still be a learner.
-          voters: (if $list == null then null else [$list[] | select(.isLearner != true) | .name // ""] end)
-        } end] as $answers
-  | (reduce $answers[] as $one ({}; if (.[$one.id].etcd | IN(null, "silent")) or ($one.etcd | IN("silent", "closed") | not)
-      then .[$one.id] = $one else . end)) as $hosts
-  | [$hosts[] | select(.mode == "server")] as $servers
-
-  # The arithmetic of phase 1.
-  | def ids(f): [$servers[] | select(.etcd | f).id];
-    ids(true) as $ids | ids(. == "leader") as $leaders | ids(. == "no-leader") as $running
-  | ids(IN("silent", "closed")) as $silent | ($ids - $leaders - $running - $silent) as $unclear
-  | ([$servers[] | select(.etcd == "leader").clusterId // empty] | unique) as $clusters
-  | ([$servers | sort_by(.etcd != "leader")[].voters // empty][0] // if $leaders == [] then $ids else $leaders end)
-    as $voters
-  | ($voters | length / 2 | floor + 1) as $quorum
-  | (ok("container") and text("container") != "") as $runs
-  | facts("data") as $data # with which a stopped member of this host can start again
-  | ([$voters[] | select(IN($running[]) or (. == $host and IN($silent[]) and $data != {}))] | length) as $can
-  | (if $clusters | length > 1 then
-      ["split", "There are two clusters with a leader (\($clusters | join(" "))). Stop one of them."]
-    elif $leaders == $ids then ["kept", "The quorum is not lost, and there is nothing to recover."]
-    elif $leaders != [] and ($voters | length) > ($ids | length) / 2 then
-      ["kept", "The quorum is not lost. If a recovery was begun, run bash recover.sh --status in its bundle. "
-        + "Otherwise start the hosts that are down; they rejoin automatically."]
-    elif $leaders != [] then
-      ["unclear", "Only \($voters | length) of \($ids | length) server hosts vote, so a recovery may be under way. Next, "
-        + "in its bundle: bash recover.sh --status. If none was begun, run triage.sh on another host."]
-    # On other ports a healthy cluster looks like a lost one.
-    elif ($silent | index($host)) and ($runs or $data.inUse or text("service.status") == "78") then
-      ["unclear", "The Control Plane of this host does not answer where the inventory says. If it has just started, "
-        + "wait a minute. Otherwise correct the ports in the inventory, and compile again."]
-    elif any($unclear[]; IN($voters[])) or ($asks | not) then
-      ["unclear", "Whether the quorum is lost is not known. Look again in 15 s." + if $asks then "" else " Members are asked with the "
-        + "certificates of this host, which only root can read." end]
-    elif $can >= $quorum then
-      ["unclear", "Nothing is lost: \($can) can run, and find no leader. Start them, and check that they reach each other."]
-    else ["lost", "The quorum is lost" + (if $silent - [$host] | length < $quorum then "" else
-        ", unless \($quorum) of those that do not answer run elsewhere and reach each other" end)
-        + ". If \($quorum - $can) more can start with their disks, it returns without a recovery."]
-    end) as [$verdict, $advice]
-  | ([[$leaders, "with a leader"], [$running, "answering without a leader"], [$unclear, "with no clear answer"],
-      [$silent, "not answering"] | select(.[0] != []) | (.[0] | join(", ")) + " " + .[1]] | join("; ")) as $seen
-
-  | ([$servers[] | select(.id == $host)][0]) as $own
-  | (if $own == null then {state: "client"}
-    elif $own.revision then $data + ($own | {revision, raftIndex, clusterId}) + {state: "running"}
-    elif (ok("data") | not) or ($own.etcd | IN("silent", "closed") | not) then {state: "unread"}
-    elif $data == {} then {state: "absent"}
-    elif ok("deep") then $data + facts("deep") + {state: "copy"}
-    else $data + {state: "stopped"} end) as $held
-  | {
-      format: "evidence/1", time: (now | todate), $cluster, $inventory, $host,
-      machine: {$name, $bash, root: ($root == 1)},
-      verdict: {
-        state: $verdict, servers: ($voters | length), $quorum,
-        words: "N=\($voters | length), quorum \($quorum): \($seen). \($advice)"
-      },
-      hosts: ($hosts | map_values(del(.id, .address, .voters))),
-      data: $held,
-      certificates: facts("ca"),
-      snapshots: [$said | keys[] | select(test("^snapshot[.][0-9]+$")) | facts(.)],
-      recoveries: [],
-      unanswered: [$said | keys[] | select(endswith(".proves"))[:-7] | select(text(. + ".status") == "")],
-      findings: [
-        ($servers[] | {
-            leader: ["ok", "has a leader"], "no-leader": ["problem", "runs without a leader"],
-            closed: ["problem", "is up, and its etcd does not listen"], silent: ["problem", "does not answer"],
-            mute: ["problem", "accepts connections and gives no answer within \($limit) s"],
-            unsettled: ["unknown", "names a leader, and reads nothing from it"],
-            unasked: ["unknown", "has an open etcd port, and cannot be asked without certificates"],
-            broken: ["unknown", "cannot be asked: \(.detail)"]
-          }[.etcd] as [$level, $what]
-          | [$level, "hosts", "\(.id) (\(if .id == $host then "this host" else .address end)) \($what)"
-              + if .revision then ": revision \(.revision), raft index \(.raftIndex), cluster \(.clusterId)" else "" end,
-            if .etcd == "closed" and $verdict == "lost" then "if its disk is good, start it first" else null end]),
-        (select(ok("container")) | if $runs then ["ok", "runs"] else ["problem", "does not run"] end
-          | [.[0], "controlPlane", "the Control Plane of this host " + .[1]]),
-        ("revision \($held.revision), last written \($held.lastWrite)" as $figures | {
-            running: ["ok", "hold " + $figures], copy: ["ok", "hold " + $figures],
-            stopped: ["note", "hold raft index \($held.raftIndexAtLeast) or more, last written \($held.lastWrite)",
-              "for the revision, run triage.sh --deep"],
-            absent: ["problem", "have no database"],
-            unread: ["unknown", "could not be read", "run triage.sh as root, or with --limit 10"]
-          }[$held.state] // empty | [.[0], "data", "the data of this host " + .[1], .[2]]),
-        ($said | keys[] | select(endswith(".proves"))[:-7] | text(. + ".proves") as $proves | text(. + ".status") as $status
-          | [$said[.][]? | capture("^(STOP|  do): (?<text>.*)").text] as [$what, $remedy] | sub("[.].*"; "") as $about
-          | if $status == "0" then ["ok", $about, $proves]
-            elif $status == "" then ["unknown", $about, "not known within \($limit) s: \($proves)", "add --limit 60"]
-            else [{"75": "unknown"}[$status] // "problem", $about, $what // "not so: \($proves)", $remedy] end)
-        | {level: .[0], about: .[1], what: .[2], remedy: .[3]}
-      ]
-    } | del(.. | nulls)'
-}
-
-show() { # EVIDENCE: for people
-  jq -r '.verdict.words, (("problem", "unknown", "note", "ok") as $level | .findings[] | select(.level == $level)
-      | "\($level + "        " | .[:8]) \(.what)" + if .remedy then ". Do: \(.remedy)" else "" end),
-    if .verdict.state == "lost" then
-      "Next: on every machine that is up, run: bash triage.sh --json >evidence-HOST.json",
-      "Carry the files to one place and run: bash triage.sh --compare evidence-*.json"
-    else empty end' <<<"$1"
-}
-
-compare() { # FILE...: the ranking, then the bundle and the first command
-  local file all='' now left own host snapshot place found='' folder
-  folder=$(realpath -- "$0")
+# Prints the earliest expiry of the given certificates, in epoch seconds. Fails if any is unreadable.
+get_earliest_expiry() {
+  local file not_after month day clock year expiry earliest=''
   for file in "$@"; do
-    all+=$(jq -Rs --arg file "${file}" 'try {$file, evidence: fromjson}
-      catch {$file, problem: "it is not one JSON object"}' -- "${file}")
+    not_after=$(openssl x509 -noout -enddate -in "${file}" 2>/dev/null) || return
+    # Reordered as in RFC 5322, which every implementation of date accepts.
+    read -r month day clock year _ <<<"${not_after#notAfter=}"
+    expiry=$(date -u -d "${day} ${month} ${year} ${clock} +0000" +%s) || return
+    if [[ -z "${earliest}" ]] || ((expiry < earliest)); then
+      earliest="${expiry}"
+    fi
   done
-  left=$(jq -Rc 'split(",")' <<<"${without}")
-  now=$(date +%s)
-  own=$(recovery_host_of .)
-  all=$(jq -s --argjson now "${now}" --argjson without "${left}" --arg preferred "${own}" "${COMPARE}" <<<"${all}")
-  jq -r 'if $json == "" then .lines[] else . end' --arg json "${json}" <<<"${all}"
-  all=$(jq -r '"\(.host // "") \(.snapshot.path // "")"' <<<"${all}")
-  host="${all%% *}" snapshot="${all#* }"
-  [[ -n "${host}" ]] || return 78
-  for place in "../${host}" "${host}" .; do
-    own=$(recovery_host_of "${place}")
-    [[ "${own}" != "${host}" ]] || found=$(realpath -- "${folder%/*}/${place}")
-  done
-  if [[ -n "${found}" && "${snapshot:-${SNAPSHOT}}" == "${SNAPSHOT}" ]]; then
-    place=$(printf '%s\n' "${ADDRESSES[@]}" | grep -m 1 "^${host} " | cut -d ' ' -f 4)
-    echo "Bundle: ${found}"
-    echo "First command: log in to ${host} (${place}), change to this folder there, and run: bash recover.sh"
+  echo "${earliest}"
+}
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local file
+  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
+list_backup_files() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
+  local -a newer=() older=()
+  [[ -d "${directory}" ]] || return 0
+  archives=$(list_archives)
+  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
+  while IFS= read -r file; do
+    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
+      newer+=("${file}")
+    else
+      older+=("${file}")
+    fi
+  done <<<"${snapshots}"
+  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
+}
+
+# Prints "encrypted", "archive" or "snapshot". The content decides, because files get renamed in transit.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 18 -- "${file}" | tr -d '\0')
+  case "${magic}" in
+    age-encryption.org) echo encrypted ;;
+    manifest.json) echo archive ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
+hash_stream() {
+  openssl dgst -sha256 -r | cut -d ' ' -f 1
+}
+
+# Writes the etcd snapshot in an archive to standard output.
+stream_snapshot() {
+  local file="$1" format="$2"
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  if [[ "${format}" == 'encrypted' ]]; then
+    age --decrypt --identity "${OPTIONS[--identity]}" <"${file}" | "${extract[@]}"
   else
-    echo 'No bundle here restores that. At a workstation, run plan choose with the same files.'
-  fi >&"${people}"
-}
-
-recovery_host_of() { jq -r .recovery.host -- "${folder%/*}/$1/plan.json" 2>/dev/null || true; }
-
-stop() { # WHAT REMEDY [STATUS]: of a check, this becomes a finding
-  printf 'STOP: %s\n  do: %s\n' "$1" "$2" >&2
-  exit "${3:-78}"
-}
-docker() { timeout -k 1 "${limit}" docker "$@" || stop "Docker does not answer: $1" 'systemctl status docker' 75; }
-
-# ---- what the page calls
-
-# is_of_this_cluster FILE [REMEDY]: it has the join token, and in it the fingerprint of the CA in certificates/.
-is_of_this_cluster() {
-  local sum
-  sum=$(openssl x509 -in certificates/ca.crt -outform der | sha256sum)
-  grep -aqF "PGEDGE-${sum%% *}" -- "$1" \
-    || stop "$1 and certificates/ belong to different clusters" "${2:-restore the wrong one from a backup}"
-}
-
-# runs_as_planned SERVICE API_PORT: its newest container here uses this data directory and this port.
-# On another port a healthy cluster looks like a lost one.
-runs_as_planned() {
-  local id text place found='' again='correct the inventory, and compile again'
-  for _ in {1..5}; do # Swarm may replace it in this moment
-    id=$(docker ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=$1")
-    [[ -n "${id}" ]] || return 0
-    text=$(timeout 20 docker inspect --format '{{range .Mounts}}{{println .Source}}{{end}}' "${id}" 2>&1) && break
-  done
-  while IFS= read -r place; do
-    [[ -z "${place}" || "${DATA}/" != "${place}/"* ]] || found="${place}"
-  done <<<"${text}"
-  [[ -n "${found}" ]] || stop "$1 does not use ${DATA}, but ${text//$'\n'/ }" "${again}"
-  text=$(docker inspect --format '{{range .Config.Env}}{{println .}}{{end}}' "${id}")
-  text=$(sed -n 's/^PGEDGE_HTTP__PORT=//p' <<<"${text}")
-  [[ "${text:-$2}" == "$2" ]] || stop "the API of $1 has port ${text}, not $2" "${again}"
-}
-
-read_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=$1"; }
-
-read_leader() { if timeout -k 3 30 docker node ls >/dev/null 2>&1; then echo leader; else echo none; fi; }
-
-# is_snapshot FILE SHA256: complete, of this cluster, of the storage version 3.6, and the one that was named.
-is_snapshot() {
-  local text size again="copy the right snapshot to $1"
-  [[ -f "$1" ]] || stop "there is no $1" "${again}"
-  text=$(sha256sum -- "$1")
-  [[ -z "$2" || "${text%% *}" == "$2" ]] \
-    || stop "$1 is not the snapshot of the inventory: sha256 ${text%% *}" "${again}"
-  size=$(stat -L -c %s -- "$1")
-  # A saved snapshot ends with its own checksum, and a raw copy of a database has none.
-  if ((size % 512 == 32)); then
-    text=$(head -c -32 -- "$1" | sha256sum)
-    size=$(tail -c 32 -- "$1" | od -An -v -tx1 | tr -d ' \n')
-    [[ "${text%% *}" == "${size}" ]] || stop "$1 is damaged" "${again}"
-  elif ((size == 0 || size % 512 != 0)); then
-    stop "$1 is not a complete snapshot" "${again}"
+    "${extract[@]}" <"${file}"
   fi
-  text=$(etcdutl snapshot status -w json -- "$1" | jq -r '.version // "3.5"')
-  [[ "${text}" == 3.[56]* ]] || stop "$1 has storage version ${text}, not 3.6" "${again}"
-  is_of_this_cluster "$1"
 }
 
-# find_host: HOST becomes the host of the plan that this machine is. HOSTS has the machine id of each, or else its
-# addresses.
+# Exits because a backup is unusable.
+reject_backup() {
+  local file="$1" problem="$2"
+  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
+}
+
+# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+has_valid_trailer() {
+  local file="$1" expected actual
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
+  actual=$(head -c -32 -- "${file}" | hash_stream) || return
+  [[ "${actual}" == "${expected}" ]]
+}
+
+# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
+get_snapshot_facts() {
+  local file="$1" size token
+  size=$(stat -L -c %s -- "${file}") || return
+  # The cluster's join token starts with the fingerprint of its CA.
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
+  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
+    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
+      '{revision, keys: .totalKey, storageVersion: (.version // "3.5"), $size, $ca}'
+}
+
+# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
+open_snapshot() {
+  local file="$1" directory="$2" size created facts trailer_check=''
+  size=$(stat -L -c %s -- "${file}")
+  created=$(stat -L -c %Y -- "${file}")
+  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
+  if ((size % 512 == 32)); then
+    has_valid_trailer "${file}" || exit 1 &
+    trailer_check="$!"
+  elif ((size == 0 || size % 512 != 0)); then
+    reject_backup "${file}" 'is truncated, or is not a backup'
+  fi
+  facts=$(get_snapshot_facts "${file}") || facts=''
+  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
+    reject_backup "${file}" 'is damaged: its checksum does not match'
+  fi
+  [[ -n "${facts}" ]] || reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'
+  jq --argjson created "${created}" '. + {$created, host: null}' <<<"${facts}" >"${directory}/manifest.json"
+}
+
+# Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.
+read_archive_head() {
+  local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
+  if [[ "${format}" == 'archive' ]]; then
+    size=$(stat -L -c %s -- "${file}")
+    ((size % 10240 == 0)) || reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
+    head -c 16M -- "${file}" >"${target}"
+    return
+  fi
+  [[ -n "${identity}" ]] || die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  [[ -f "${identity}" ]] || die 64 "key file ${identity} not found" 'correct the path after --identity'
+  type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
+    'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
+  # age also fails when head stops reading, so its exit status means nothing here.
+  error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
+  [[ -s "${target}" ]] || die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
+    'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+}
+
+# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
+unpack_manifest() {
+  local file="$1" archive_head="$2" directory="$3" format cluster
+  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
+    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
+  fi
+  format=$(jq -r .format "${directory}/manifest.json")
+  [[ "${format}" == 'backup/1' ]] || die 78 "${file} has the unknown format ${format}" \
+    'use the bundle that made this backup'
+  cluster=$(jq -r .cluster "${directory}/manifest.json")
+  [[ "${cluster}" == "${CLUSTER}" ]] || die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
+    "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
+}
+
+# Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
+open_archive() {
+  local file="$1" format="$2" directory="$3" checksums expected actual
+  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
+  type -P tar >/dev/null || die 69 'tar is not installed' 'install tar'
+  read_archive_head "${file}" "${format}" "${archive_head}"
+  unpack_manifest "${file}" "${archive_head}" "${directory}"
+
+  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
+  if ! cut -c 67- <<<"${checksums}" \
+    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
+    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
+  fi
+  rm -- "${archive_head}"
+
+  expected=$(jq -r '.files."snapshot.db"' "${manifest}")
+  actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
+    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  [[ "${actual}" == "${expected}" ]] || reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
+}
+
+# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
+# archive, certificates and configuration.
+open_backup() {
+  local file="$1" directory="$2" format version ca
+  [[ -f "${file}" ]] || die 78 "backup ${file} not found" 'copy it to this host, or correct the path'
+  mkdir -p -- "${directory}"
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    open_snapshot "${file}" "${directory}"
+  else
+    open_archive "${file}" "${format}" "${directory}"
+  fi
+  version=$(jq -r .storageVersion "${directory}/manifest.json")
+  [[ "${version}" =~ ^3\.[56](\.|$) ]] || die 78 "${file} has etcd storage version ${version}, not 3.6" \
+    'use a backup that no later etcd release has opened'
+  ca=$(jq -r .ca "${directory}/manifest.json")
+  [[ -n "${ca}" ]] || die 78 "${file} is not a Control Plane backup: it holds no join token" \
+    "use a backup of ${CLUSTER}"
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires certificates that the CA signed, that are valid now, match their keys and cover this host's address.
+require_valid_certificates() {
+  local directory="$1"
+  local name verdict certified_key public_key check='-checkhost'
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  for name in etcd-user etcd-server; do
+    if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
+      die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
+    fi
+    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
+    public_key=$(openssl pkey -pubout -in "${directory}/${name}.key" 2>/dev/null) || public_key='unreadable'
+    if [[ "${public_key}" != "${certified_key}" ]]; then
+      die 78 "${name}.key does not match ${name}.crt" "${restore}"
+    fi
+  done
+
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  if [[ "${ADDRESS}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  verdict=$(openssl x509 -noout "${check}" "${ADDRESS}" -in "${directory}/etcd-server.crt" 2>&1) || true
+  if [[ "${verdict}" != *'does match'* ]]; then
+    die 78 "etcd-server.crt does not cover ${ADDRESS}: ${verdict}" \
+      "put ${HOST}'s peer address first in the inventory, or ${restore}"
+  fi
+}
+
+# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
+get_ca_fingerprint() {
+  local certificate="$1"
+  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
+}
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
 find_host() {
-  local own keys row key host found=''
-  own=$(ip -o address | awk '{ sub("/.*", "", $4); print $4 }' && cat /etc/machine-id 2>/dev/null) || true
-  own=" ${own//$'\n'/ } 127.0.1.1 " # by which Debian knows its own name
-  keys=$(
-    for row in "${HOSTS[@]}"; do
-      for key in ${row#* }; do
-        echo "${key} ${row%% *}"
-        # Names are looked up all at once, because a name server may not answer.
-        [[ "${key}" =~ ^[0-9.]+$|:|^[0-9a-f]{32}$ ]] || timeout 2 getent ahosts "${key}" | sed "s/ .*/ ${row%% *}/" &
-      done
-    done
-    wait
-  )
-  while read -r key host; do
-    [[ "${own}" != *" ${key} "* || " ${found}" == *" ${host} "* ]] || found+="${host} "
-  done <<<"${keys}"
-  [[ -n "${found}" ]] || stop 'this machine is no host of this plan' "run this on one of them; here are${own}"
-  HOST="${HOST:-${found% }}"
-  [[ "${HOST}" != *' '* ]] || stop 'several hosts of this plan run on this machine' "add --host: ${HOST}" 64
-  [[ " ${found}" == *" ${HOST} "* ]] || stop "this machine is not ${HOST}" "run this on ${HOST}; here is ${found}"
+  local matches
+  matches=$(get_hosts_by_machine_id)
+  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
+  HOST="${OPTIONS[--host]:-${matches}}"
+  if [[ -z "${matches}" ]]; then
+    die 78 'this machine has the address of no host in this bundle' \
+      "run this on one of: ${HOSTS[*]}. A replacement machine needs the address of the host that it replaces"
+  elif [[ "${HOST}" == *' '* ]]; then
+    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
+  elif ! is_listed "${HOST}" "${matches}"; then
+    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
+  fi
 }
 
-# ---- start
+get_hosts_by_machine_id() {
+  local host actual
+  local -a found=()
+  actual=$(cat /etc/machine-id 2>/dev/null) || return 0
+  for host in "${HOSTS[@]}"; do
+    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
+  done
+  echo "${found[*]}"
+}
 
-# shellcheck disable=SC2016  # jq has names of its own
-readonly COMPARE='# [{file, evidence}] of several hosts -> which one holds the most, and what each other one would lose. host is null if
-# there is a problem: then nothing may be recommended. $now: epoch seconds; $without: hosts that are left out;
-# $preferred: the host to take of several that hold the same.
+# Names are resolved in parallel, because the name server may be down too.
+get_hosts_by_address() (
+  local own host address
+  # Debian resolves a machine's own name to 127.0.1.1.
+  own=$(ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }')
+  for host in "${HOSTS[@]}"; do
+    for address in ${ADDRESSES_OF["${host}"]}; do
+      if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &
+    done
+  done
+  wait
+)
 
-def listed: join(", ");
-def count($n; $one): "\($n) \($one)\(if $n == 1 then "" else "s" end)";
-def span: # seconds in words
-  if . < 100 then count(.; "second")
-  elif . < 6000 then count(. / 60 | round; "minute")
-  elif . < 200000 then count(. / 3600 | round; "hour")
-  else count(. / 86400 | round; "day") end;
-def epoch: if . == null then null else (fromdateiso8601? // null) end;
-def shown: if . == null then "unknown" else sub("T"; " ") | sub("Z$"; " UTC") end;
-def figures: "revision \(.revision)\(if .raftIndex then ", raft index \(.raftIndex)" else "" end)";
-def how: {running: "reported by its etcd", copy: "read from a copy"}[.state] // "seen from \(.by)";
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
 
-def checked:
-  if .problem != null then .
-  elif (try (.evidence | .format == "evidence/1" and ([.host, .cluster, .time | type] | unique) == ["string"]
-      and (.time | epoch) != null and (.hosts | type) == "object") catch false) then .
-  else {file, problem: "it is not evidence of triage.sh (format evidence/1)"} end;
+# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
 
-# What a host says of its own data, and what it has seen of the other server hosts.
-def own: .evidence as $e | {state: "unread"} + ($e.data // {}) + {host: $e.host, etcd: $e.hosts[$e.host].etcd};
-def seen: .evidence as $e | $e.hosts | to_entries[] | select(.value.mode == "server" and .key != $e.host)
-  | .value + {state: "seen", host: .key};
-def dated(f): .evidence as $e | f + {by: $e.host, time: $e.time, at: ($e.time | epoch)};
+# Prints the IP addresses of a host name or address.
+get_ip_addresses() {
+  local address="$1"
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+    printf '%s\n' "${address}"
+  else
+    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+  fi
+}
 
-# What is lost with this one, compared with the best.
-def behind($best):
-  ($best.revision - .revision) as $gap
-  | (if .lastWrite and $best.lastWrite then ($best.lastWrite | epoch) - (.lastWrite | epoch) else null end) as $seconds
-  | if $gap > 0 then "\(count($gap; "revision")) less than \($best.host), "
-      + (if $seconds == null then "time unknown"
-         elif $seconds <= 0 then "time unknown (its files were written to later)"
-         else "about \($seconds | span) of writes" end)
-    elif .raftIndex and .raftIndex < ($best.raftIndex // 0) then
-      "the same revision, with a raft index that is \($best.raftIndex - .raftIndex) lower"
-    else "the same" end;
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+}
 
-# Of everything that was seen of a host, the last word counts.
-def last_word: sort_by(.at, .etcd == "leader") | last;
-def leader_problem: select(.etcd == "leader")
-  | "\(.host) has a leader. The quorum is not lost, or a recovery was begun. If one was, run bash recover.sh --status "
-    + "in its bundle. Otherwise run triage.sh again";
+# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+http_request() {
+  local seconds="$1"
+  with_timeout "$((seconds + 3))" \
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
 
-# A host whose evidence cannot be used as it is.
-def host_problems($newest): . as $h | (.all | last_word) as $last
-  | (select(.state != "seen" and .at != null and .at < $newest - 43200)
-      | "the evidence of \(.host) is \($newest - .at | span) older than the newest. Collect it again"),
-    ($last | leader_problem),
-    (select(.etcd == "leader" and $last.etcd != "leader")
-      | "\(.host) had a leader at \(.time | shown), and \($last.by) saw none later. Collect its evidence again. If it "
-        + "is down, leave it out with --without \(.host)"),
-    (select(.revision != null)
-      | [.all[] | select(.revision != null and .revision > $h.revision)
-          | select((.clusterId // $h.clusterId) == ($h.clusterId // .clusterId))]
-      | select(length > 0)
-      | if any(.at > $h.at) then "\($h.host) has moved on since \($h.time | shown): revision \($h.revision) then, "
-          + "\(map(.revision) | max) later. Collect its evidence again"
-        else "\($h.host) held revision \(map(.revision) | max) before, and \($h.revision) at \($h.time | shown). "
-          + "Its data were replaced" end);
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+}
 
-# A host whose revision is not known: $top is the best of the others.
-def unmeasured_problem($top): "or leave it out with --without \(.host)" as $otherwise
-  | if .state == "stopped" then "\(.host) is stopped, and its revision is not known"
-      + (if .raftIndexAtLeast and $top.raftIndex and .raftIndexAtLeast > $top.raftIndex then
-          ". It holds more than \($top.host), at least raft index \(.raftIndexAtLeast)" else "" end)
-      + ". Run bash triage.sh --json --deep there, \($otherwise)"
-    elif .state == "unread" then "what \(.host) holds was not read. Run triage.sh there as root, \($otherwise)"
-    elif .up then "\(.host) is up, and there is no evidence of what it holds. Run triage.sh there, \($otherwise)"
-    else empty end;
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
 
-map(checked) as $files
-| [$files[] | select(.problem == null)] as $good
-| [$good[] | select(.evidence.host | IN($without[]) | not)] as $used
-| ([$good[].evidence.time] | sort) as $times | ($times | last | epoch) as $newest
-| [$used[] | dated(own)] as $owns | [$good[] | dated(seen)] as $seens
-# Server hosts in the order of the plan. Of each the newest evidence counts; if it has none, what others have seen. A
-# copy still counts if the data were not written to since.
-| (reduce ($good[].evidence.hosts | to_entries[] | select(.value.mode == "server") | .key) as $id
-    ([]; if IN(.[]; $id) then . else . + [$id] end)) - $without
-| map(. as $id
-    | ([$owns[] | select(.host == $id)] | sort_by(.at)) as $o | ($o | last) as $last
-    | ([$seens[] | select(.host == $id)] | sort_by(.at)) as $s
-    | ([$o[] | select(.state == "copy" and .lastWrite == $last.lastWrite)] | last) as $copy
-    | ([$s[] | select(.revision != null)] | last) as $known
-    | if $last.state == "stopped" and $copy != null then $copy
-      elif $last != null and ($last.state != "unread" or $known == null) then $last
-      else $known // ($s | last) // {host: $id, state: "unknown"} end
-    | .all = $o + $s
-    | .up = any($s[]; .etcd // "none" | IN("none", "silent") | not)) as $hosts
-| [$hosts[] | select(.revision != null)] as $measured
-| ($measured | to_entries | sort_by(-.value.revision, -(.value.raftIndex // 0), .value.host != $preferred, .key)
-    | map(.value)) as $order
-| $order[0] as $top
-# Snapshots that can be restored.
-| ([$used[].evidence | .host as $host | .snapshots[]?
-      | select(.revision != null and .ca != null and (.kind == "raw" or .checksum == "good"))
-      | {host: $host, path, revision, written, lastWrite: .written}]
-    | sort_by(-.revision, .host, .path)) as $snapshots
-| ($snapshots[0] | select(. != null and .revision > ($top.revision // -1))) // null | . as $file
-# With nothing to compare, the only host that has data needs no revision.
-| ([$hosts[] | select((.state | IN("stopped", "unread")) or .up)]
-    | if length == 1 and $top == null and $snapshots == [] and .[0].state != "seen" then .[0] else null end) as $only
-| ($file // $top // $only) as $best
-| [
-    ($files[] | select(.problem != null) | "\(.file): \(.problem). Collect it again, or leave the file out"),
-    (select($good == []) | "there is no evidence to compare. Run bash triage.sh --json on each host"),
-    ([$good[].evidence.cluster] | unique | select(length > 1)
-      | "the evidence is of different clusters (\(listed)). Compare the files of one cluster"),
-    ([$good[].evidence.certificates.ca // empty] | unique | select(length > 1)
-      | "the hosts have different CAs (\(map(.[0:12]) | listed)), so their clusters differ"),
-    ([$measured[] | select(.clusterId != null)] | select(map(.clusterId) | unique | length > 1)
-      | "the hosts are members of different etcd clusters (\(map("\(.host) of \(.clusterId)") | listed)). One was "
-        + "restored, or never belonged to the others. Revisions of two clusters cannot be compared"),
-    # Next to a leader no other host may be restored, also if its host is left out.
-    ([$seens[] | select(.host | IN($without[]))] | group_by(.host)[] | last_word | leader_problem),
-    ($hosts[] | host_problems($newest)),
-    ($hosts[] | select(.revision == null and .host != $only.host) | unmeasured_problem($top)),
-    (select($good != [] and $best == null) | "no host and no snapshot holds data that could be read")
-  ] as $problems
-| [
-    ([$hosts[] | select(.revision == null and (.up | not) and (.state | IN("seen", "unknown"))) | .host]
-      | select(. != []) | "there is no evidence of \(listed), and no answer. What is there is not known. If one can "
-        + "still be reached, run triage.sh there first"),
-    ($hosts[] | select(.state == "absent") | "\(.host) has no database"),
-    ([$order[] | select(.clusterId == null) | .host] | select(. != [])
-      | "the etcd cluster of \(listed) is not known, and was not compared. Run triage.sh again, with --limit 10"),
-    ([$order[] | select(.revision == $top.revision and .raftIndex == $top.raftIndex) | .host] | select(length > 1)
-      | "a tie: \(listed) hold the same. Each can be the recovery host"),
-    ($without | select(. != []) | "left out: \(listed). What is there is not compared"),
-    (select($good != []) | $newest - ($times[0] | epoch) | select(. > 1800)
-      | "the files were collected within \(span). A host that ran meanwhile may hold more now"),
-    (select($good != []) | $now - $newest | select(. > 3600)
-      | "the newest evidence is \(span) old. Collect it again if a host has run since"),
-    ([$good[].evidence.inventory] | unique | select(length > 1)
-      | "the files come from bundles of different inventories"),
-    # Problems of the recovery host that do not concern what it holds.
-    ([$good[].evidence | select(.host == $best.host)] | sort_by(.time) | last // {} | .findings[]?
-      | select(.level == "problem" and (.about | IN("hosts", "swarm", "controlPlane") | not))
-      | "on \($best.host): \(.what)")
-  ] as $notes
-| (if $problems == [] then $best.host else null end) as $host
-| (if $host == null then null
-   elif $only != null then "it is the only host that has data, as far as is known"
-   elif $file != null then "the snapshot there holds the most, revision \($file.revision)"
-   else "it holds the most of the hosts compared, \($top | figures)"
-     + ([$order[1:][] | "\(.host) \(.revision)"] | if . == [] then "" else " (\(listed))" end) end) as $because
-| {
-    $host, $because, $problems, $notes,
-    snapshot: (if $host == null or $file == null then null else ($file | {path, revision}) end),
-    ranking: [$order[] | {host, revision, raftIndex, clusterId, lastWrite, time, source: how, loss: behind($best)}],
-    snapshots: [$snapshots[] | {host, path, revision, written, loss: behind($best)}],
-    lines: [
-      "Compared: \(count($good | length; "file")) of cluster \($good[0].evidence.cluster // "unknown"), collected "
-        + ([$times[0], $times[-1]] | unique | map(shown) | join(" to ")),
-      ($order | to_entries[] | .key as $place | .value
-        | "\($place + 1). \(.host): \(figures), last written \(.lastWrite | shown), \(how)"
-          + (if .host == $best.host and $file == null then "" else "; \(behind($best))" end)),
-      ($snapshots[] | "   snapshot \(.path) on \(.host): revision \(.revision), of \(.written | shown)"
-          + (if . == $file then "" else "; \(behind($best))" end)),
-      ($notes[] | "note: \(.)"),
-      ($problems[] | "PROBLEM: \(.)"),
-      (if $host == null then "No recovery host is recommended, because of the problems above."
-       else "Recover on \($host): \($because)." end)
-    ]
-  }'
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires version 3.6 of the named etcd tools: the Control Plane cannot read data that etcd 3.7 has opened.
+require_etcd_tools() {
+  local name argument version
+  local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
+    if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
+    version=$(command "${name}" "${argument}" 2>&1) || true
+    if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
+      die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
+    fi
+  done
+}
+
+# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
+# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now reported=''
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+    id=$(docker ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Requires the inventory's data directory and API port: on other ports, a healthy cluster looks like a lost one.
+require_service_as_planned() {
+  local container sources port
+  local fix='correct the inventory, and compile again'
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then return; fi
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if ! has_data_dir_among "${sources}"; then
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"
+  fi
+  port=$(jq -r '.Config.Env[] | capture("^PGEDGE_HTTP__PORT=(?<port>.*)").port' <<<"${container}")
+  if [[ -n "${port}" && "${port}" != "${API_URL##*:}" ]]; then
+    die 78 "${SERVICE} serves its API on port ${port}, not ${API_URL##*:}" "${fix}"
+  fi
+}
+
+has_data_dir_among() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}")
+  while IFS= read -r source; do
+    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
 
 set -euo pipefail
 shopt -s inherit_errexit
 umask 077
-HOST='' limit=2 deep='' json='' without='' compared='' files=() room="/dev/shm/plan-triage.$$" people=1
-while (($# > 0)); do
-  case "$1" in
-    --help) sed -n '2,/^$/s/^# \{0,1\}//p' -- "$0" && exit 0 ;;
-    --json) json='yes' people=2 ;; # standard output is for the evidence
-    --watch-line | --metrics) folder=$(dirname -- "$0") && exec bash "${folder}/before/watch.sh" "$@" ;;
-    --compare) compared='yes' ;;
-    --deep) if [[ "${2:-}" == /* ]]; then deep="$2" && shift; else deep='/dev/shm'; fi ;;
-    --host | --limit | --without)
-      [[ -n "${2:-}" ]] || stop "$1 needs a value" 'see triage.sh --help' 64
-      case "$1" in --host) HOST="$2" ;; --limit) limit="$2" ;; *) without="$2" ;; esac
-      shift
-      ;;
-    -*) stop "unknown argument $1" 'see triage.sh --help' 64 ;;
-    *) files+=("$1") ;;
-  esac
-  shift
-done
-[[ "${limit}" =~ ^[1-9][0-9]{0,2}$ ]] || stop 'the limit is not a number of seconds' 'give one from 1 to 999' 64
-[[ -n "${compared}" || ${#files[@]} == 0 ]] || stop "unknown argument ${files[0]}" 'see triage.sh --help' 64
-[[ -z "${compared}" || ${#files[@]} != 0 ]] || stop '--compare needs files of evidence' 'see triage.sh --help' 64
-type -P curl jq >/dev/null || stop 'curl or jq is missing' 'install both' 69
-if [[ -n "${compared}" ]]; then
-  compare "${files[@]}"
-else
-  find_host
-  trap 'end_children "$$"; rm -rf -- "${room}" "${deep:-/dev/shm}/plan-triage.$$.copy"' EXIT
-  mkdir -- "${room}"
-  look
-fi
+exec 3>&2
+SELF=$(realpath -- "$0")
+COPY_DIR=''
+EVIDENCE_FILES=()
+declare -A OPTIONS=()
+main "$@"

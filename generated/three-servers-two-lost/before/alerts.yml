@@ -1,5 +1,5 @@
-# Rules of Prometheus for the metrics of watch.sh, cluster acme. Load this file with rule_files.
-# A value that is not there is never taken for a good one: then a rule fires, too.
+# Prometheus alerting rules for the metrics of watch.sh, cluster acme. List this file under rule_files.
+# Missing data raises an alert too, so silence means that the checks ran and passed.
 groups:
   - name: plan-acme
     rules:
@@ -11,48 +11,73 @@ groups:
           or absent(plan_watch_timestamp_seconds{cluster="acme",host="host-3"})
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: '{{ $labels.host }} is down, or watch.sh does not run there' }
+        annotations: { summary: '{{ $labels.host }} is down, or watch.sh is not running there' }
       - alert: ControlPlaneUnclear
         expr: plan_watch_success{cluster="acme"} != 1
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: '{{ $labels.host }} gives watch.sh no clear answer. Run triage.sh there' }
+        annotations: { summary: 'A check on {{ $labels.host }} was inconclusive. Run watch.sh there to see which' }
       - alert: ControlPlaneHasNoLeader
         expr: plan_etcd_has_leader{cluster="acme"} != 1 or absent(plan_etcd_has_leader{cluster="acme"})
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: 'etcd has no leader, or no host can say whether it has. Run triage.sh on each' }
+        annotations: { summary: 'etcd has no leader, or no host can confirm one. Run triage.sh on every server' }
       - alert: ControlPlaneQuorumThin
         expr: plan_etcd_losses_tolerated{cluster="acme"} < 1
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: 'If one more voter is lost, etcd has no leader. Start the hosts that are down' }
+        annotations: { summary: 'One more failure would lose quorum. Start the servers that are down' }
       - alert: ControlPlaneVotersChanged
         expr: plan_etcd_voters{cluster="acme"} != 3
         for: 1h
         labels: { severity: warning }
-        annotations: { summary: '{{ $value }} members vote, not 3. Join the missing one, or compile a new bundle' }
+        annotations: { summary: 'etcd has {{ $value }} voting members instead of 3. Rejoin missing servers, or compile a new bundle' }
       - alert: ControlPlaneSnapshotMissing
         expr: >-
           plan_watch_timestamp_seconds{cluster="acme"}
-          unless on (cluster, host) time() - plan_snapshot_timestamp_seconds < 2 * 86400
+          unless on (cluster, host) time() - plan_snapshot_timestamp_seconds < 48 * 3600
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: '{{ $labels.host }} has no snapshot of the last 2 days' }
+        annotations: { summary: '{{ $labels.host }} has no backup from the last 48 hours' }
       - alert: ControlPlaneRehearsalMissing
         expr: >-
           plan_watch_timestamp_seconds{cluster="acme"}
           unless on (cluster, host) (time() - plan_rehearsal_timestamp_seconds < 14 * 86400 and plan_rehearsal_success == 1)
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: '{{ $labels.host }} has no good rehearsal of the last 14 days' }
+        annotations: { summary: '{{ $labels.host }} has had no successful rehearsal in 14 days' }
       - alert: ControlPlaneCertificateEnds
         expr: plan_certificate_expiry_timestamp_seconds{cluster="acme"} - time() < 30 * 86400
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: 'The first certificate of {{ $labels.host }} ends in {{ $value | humanizeDuration }}' }
+        annotations: { summary: 'An etcd certificate on {{ $labels.host }} expires in {{ $value | humanizeDuration }}' }
       - alert: ControlPlaneCertificateEnds
         expr: plan_certificate_expiry_timestamp_seconds{cluster="acme"} - time() < 7 * 86400
         for: 5m
         labels: { severity: critical }
-        annotations: { summary: 'The first certificate of {{ $labels.host }} ends in {{ $value | humanizeDuration }}' }
+        annotations: { summary: 'An etcd certificate on {{ $labels.host }} expires in {{ $value | humanizeDuration }}' }
+      - alert: ControlPlaneEtcdAlarm
+        expr: plan_etcd_alarm_active{cluster="acme"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: 'etcd has raised an alarm and rejects writes. Run watch.sh on {{ $labels.host }} to see which' }
+      - alert: ControlPlaneEtcdNearQuota
+        expr: plan_etcd_database_bytes{cluster="acme"} / plan_etcd_quota_bytes >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'etcd on {{ $labels.host }} uses {{ $value | humanizePercentage }} of its quota. Compact and defragment it' }
+      - alert: ControlPlaneUnknownMembers
+        expr: plan_etcd_unknown_members{cluster="acme"} > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: 'etcd has members that the bundle on {{ $labels.host }} does not know. Update the inventory and recompile' }
+      - alert: ControlPlaneBackupIncomplete
+        expr: plan_backup_complete{cluster="acme"} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'The last backup on {{ $labels.host }} is incomplete. See plan-recovery/log' }
+      - alert: ControlPlaneStackFileStale
+        expr: plan_stack_stale_nodes{cluster="acme"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'The stack file on {{ $labels.host }} pins nodes that no longer exist. Deploying it can lose quorum' }

@@ -1,355 +1,1565 @@
 #!/usr/bin/env bash
-# before/rehearse-on-host-2.sh: prove on a copy that this cluster could be recovered today, on host-2 (guide, phases 1 to 3)
+# before/rehearse-on-host-2.sh: rehearse a recovery from the newest backup on host-2 (phases 1 to 3)
 #
-# It restores the latest snapshot into a directory of its own, starts etcd on it on loopback, compares it with
-# the running cluster, and removes the copy. The service and its data are not touched.
+# Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-2 (192.168.104.2).
+# Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
-# Plan acme-host-1-f8fdf3b0bc76 of cluster acme. Run it as root on host-2 (192.168.104.2).
-# Without --apply it only checks, and prints its page. If it is interrupted, run it again: it continues.
-# Exit status: 0 done or nothing to do, 1 failed, 3 looked and there is work, 64 usage, 69 a tool or service
-# is missing, 75 busy: run it again, 77 not root, 78 refused. The reason is in the last lines.
+# Runs the phase 1 checks that apply to a healthy cluster, restores the archive in a temporary directory, and starts
+# etcd on it on loopback. The Control Plane and its data are not touched. watch.sh reports the result.
+#
+# Options:
+#   --apply   make the changes
+#   --incident N   act only on recovery number N
+#   --verbose   also print every command; plan-recovery/log always has them
+#
+# Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
+# tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 
-# It starts again with an environment of its own: no proxy, DOCKER_*, ETCD*, function, alias or trace of
-# the caller has an effect. A copy with Windows line ends, or piped into bash, ends here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again as it is, and run: bash FILE'; exit 64; } #
-if [ "${CLEAN:-}" != "$$" ]; then # sh can read this
-  POSIXLY_CORRECT=1 # now no function can take the place of exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm DOCKER_CONFIG=/nonexistent \
-    DOCKER_HOST='unix:///var/run/docker.sock' \
-    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' bash -p "$0" "$@"
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
-readonly DATA='/data/pgedge/control-plane'
 readonly HOST='host-2'
+readonly ADDRESS='192.168.104.2'
+readonly MACHINE_ID=''
+readonly DATA_DIR='/data/pgedge/control-plane'
+readonly SERVICE='control-plane_host-2'
+readonly API_URL='http://192.168.104.2:3000'
+readonly PEER_URL='https://192.168.104.2:2380'
 readonly NEXT='nothing'
+readonly CLUSTER='acme'
+readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
+readonly STACK='control-plane'
+readonly STACK_FILE=''
+readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
+readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
-readonly OPTIONS=''
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
+)
+readonly -a BUNDLED_TOOLS=()
+readonly IRREVERSIBLE=''
+readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='')
 
-# ---- page: all checks, then all commands. Only a line with `run` changes something.
+# ---- main: the preflight checks, then the steps. Every change goes through `run`.
 
-prove() {
-  is_host 'host-2' '192.168.104.2'
-  no_recovery
-  has_room etcd 5 # never the space that a recovery would need
-  members=$(read_records 'http://192.168.104.2:3000')
+preflight() {
+  require_this_machine
+  begin_rehearsal
+  require_recoverable_host "${DATA_DIR}"
+  require_live_etcd
+  require_local_data
+  require_known_voters
+  require_revivable_swarm
+  load_live_keys
 }
 
-change() {
-  local now began lost age again='run before/snapshot-on-host-2.sh --apply, then this script again'
-  export ETCDCTL_ENDPOINTS='https://192.168.104.2:2379'
-  S='plan-recovery/rehearsing' file='' revision=0 seconds=0 verdict=''
-  trap end_rehearsal EXIT
-  has_tools
-  run renice -n 10 -p "$$"
-  run ionice -c 3 -p "$$" || true
-  run rm -rf -- "${S:?}" # left by an interrupted run
-
-  step '1.1 Take the latest snapshot, or save one'
-  file=$(list_snapshots | tail -n 1) || save_snapshot
-  is_of_this_cluster "${file}" "${again}"
-  now=$(read_now)
-
-  step '2.3 Restore it into a directory of its own'
-  began="${SECONDS}"
-  run etcdutl snapshot restore "${file}" --data-dir "${S}/copy" --name 'host-2' \
-    --initial-cluster 'host-2=https://192.168.104.2:2380' --initial-advertise-peer-urls 'https://192.168.104.2:2380' \
-    || stop "${file} is damaged or cannot be restored: $(tail -n 1 -- "${words}" | cut -c 1-80)" "${again}"
-
-  step '3.2 Start etcd on it, and prove that it is this cluster with one voter'
-  run start_etcd 60 "${S}/copy" 'https://127.0.0.1:32379' --name 'host-2' --force-new-cluster \
-    --listen-client-urls 'https://127.0.0.1:32379' \
-    --advertise-client-urls 'https://127.0.0.1:32379' --listen-peer-urls 'https://127.0.0.1:32380'
-  revision=$(read_now)
-  holds_cluster
-  seconds=$((SECONDS - began + 12))
-  age=$((($(date +%s) - $(stat -c %Y -- "${file}")) / 60))
-  lost="$((now - revision)) writes of the last $((age / 60)) h $((age % 60)) min would be lost"
-  ((age < 48 * 60 && now - revision < 1000000000)) || stop "${file} is old: ${lost}" "${again}"
-  verdict="This cluster could be recovered today: phases 2 and 3 would take ${seconds} s, and ${lost}"
+apply() {
+  if [[ -z "${BACKUP_FILE}" ]]; then
+    step '1.1 Save a backup, because there is no archive yet' create_backup
+  fi
+  step "1.2 Verify ${BACKUP_FILE:-it}" verify_rehearsed_backup
+  step "2.3 Restore it in ${DATA_DIR}/${RUN_DIR}, and start etcd on it" \
+    restore_rehearsed_backup --bump-revision 1000000000 --mark-compacted
+  step "3.2 Verify that it has every host and database, and ${HOST} as its only voting member" compare_with_cluster
+  step 'Remove the restored copy, and record the result' finish_rehearsal 12 1000000000
 }
-# ---- what the page calls
 
-# has_tools: etcd, etcdctl and etcdutl of release 3.6, because the Control Plane cannot read data that 3.7
-# has opened; and the rest.
-has_tools() {
-  local tool text
-  for tool in etcd etcdctl etcdutl docker jq curl openssl getent ip flock; do
-    type -P "${tool}" >/dev/null || stop "there is no ${tool}" "install it in ${PATH}" 69
-  done
-  for tool in 'etcd --version' 'etcdctl version' 'etcdutl version'; do
-    text=$(${tool})
-    [[ "${text,,}" == "${tool% *} version: 3.6."* ]] \
-      || stop "${text%%$'\n'*}" "install ${tool% *} of release 3.6" 69
+# ---- functions
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+require_api_certificates() {
+  local argument
+  for argument in "${API_TLS[@]}"; do
+    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
+      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
+    fi
   done
 }
 
-# is_host HOST ADDRESS: the data directory is that host's own, and this machine has its address.
-is_host() {
-  [[ "${PWD}" -ef "${DATA}" ]] || stop "this machine has no ${DATA}" "run this script on $1 ($2)"
-  log_in
-  [[ "${ETCDCTL_USER%%:*}" == "host-$1" ]] \
-    || stop "${DATA} belongs to ${ETCDCTL_USER%%:*}" "run this script on $1 ($2)"
-  has_address "$2"
-  is_plain
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local file
+  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
+list_backup_files() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
+  local -a newer=() older=()
+  [[ -d "${directory}" ]] || return 0
+  archives=$(list_archives)
+  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
+  while IFS= read -r file; do
+    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
+      newer+=("${file}")
+    else
+      older+=("${file}")
+    fi
+  done <<<"${snapshots}"
+  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
+}
+
+# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
+list_backups() {
+  local files file revision created summary
+  files=$(list_backup_files)
+  [[ -n "${files}" ]] || return 0
+  while IFS= read -r file; do
+    if [[ "${file}" == *.db ]]; then
+      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
+      revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
+      created=$(stat -L -c %Y -- "${file}") || created=''
+    else
+      summary=$(tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') || summary=''
+      read -r revision created <<<"${summary}"
+    fi
+    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
+  done <<<"${files}" 2>/dev/null
+}
+
+# Prints "encrypted", "archive" or "snapshot". The content decides, because files get renamed in transit.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 18 -- "${file}" | tr -d '\0')
+  case "${magic}" in
+    age-encryption.org) echo encrypted ;;
+    manifest.json) echo archive ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
+hash_stream() {
+  openssl dgst -sha256 -r | cut -d ' ' -f 1
+}
+
+# Writes the etcd snapshot in an archive to standard output.
+stream_snapshot() {
+  local file="$1" format="$2"
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  if [[ "${format}" == 'encrypted' ]]; then
+    age --decrypt --identity "${OPTIONS[--identity]}" <"${file}" | "${extract[@]}"
+  else
+    "${extract[@]}" <"${file}"
+  fi
+}
+
+# Exits because a backup is unusable.
+reject_backup() {
+  local file="$1" problem="$2"
+  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
+}
+
+# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+has_valid_trailer() {
+  local file="$1" expected actual
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
+  actual=$(head -c -32 -- "${file}" | hash_stream) || return
+  [[ "${actual}" == "${expected}" ]]
+}
+
+# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
+get_snapshot_facts() {
+  local file="$1" size token
+  size=$(stat -L -c %s -- "${file}") || return
+  # The cluster's join token starts with the fingerprint of its CA.
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
+  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
+    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
+      '{revision, keys: .totalKey, storageVersion: (.version // "3.5"), $size, $ca}'
+}
+
+# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
+open_snapshot() {
+  local file="$1" directory="$2" size created facts trailer_check=''
+  size=$(stat -L -c %s -- "${file}")
+  created=$(stat -L -c %Y -- "${file}")
+  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
+  if ((size % 512 == 32)); then
+    has_valid_trailer "${file}" || exit 1 &
+    trailer_check="$!"
+  elif ((size == 0 || size % 512 != 0)); then
+    reject_backup "${file}" 'is truncated, or is not a backup'
+  fi
+  facts=$(get_snapshot_facts "${file}") || facts=''
+  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
+    reject_backup "${file}" 'is damaged: its checksum does not match'
+  fi
+  [[ -n "${facts}" ]] || reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'
+  jq --argjson created "${created}" '. + {$created, host: null}' <<<"${facts}" >"${directory}/manifest.json"
+}
+
+# Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.
+read_archive_head() {
+  local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
+  if [[ "${format}" == 'archive' ]]; then
+    size=$(stat -L -c %s -- "${file}")
+    ((size % 10240 == 0)) || reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
+    head -c 16M -- "${file}" >"${target}"
+    return
+  fi
+  [[ -n "${identity}" ]] || die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  [[ -f "${identity}" ]] || die 64 "key file ${identity} not found" 'correct the path after --identity'
+  type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
+    'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
+  # age also fails when head stops reading, so its exit status means nothing here.
+  error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
+  [[ -s "${target}" ]] || die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
+    'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+}
+
+# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
+unpack_manifest() {
+  local file="$1" archive_head="$2" directory="$3" format cluster
+  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
+    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
+  fi
+  format=$(jq -r .format "${directory}/manifest.json")
+  [[ "${format}" == 'backup/1' ]] || die 78 "${file} has the unknown format ${format}" \
+    'use the bundle that made this backup'
+  cluster=$(jq -r .cluster "${directory}/manifest.json")
+  [[ "${cluster}" == "${CLUSTER}" ]] || die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
+    "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
+}
+
+# Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
+open_archive() {
+  local file="$1" format="$2" directory="$3" checksums expected actual
+  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
+  type -P tar >/dev/null || die 69 'tar is not installed' 'install tar'
+  read_archive_head "${file}" "${format}" "${archive_head}"
+  unpack_manifest "${file}" "${archive_head}" "${directory}"
+
+  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
+  if ! cut -c 67- <<<"${checksums}" \
+    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
+    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
+  fi
+  rm -- "${archive_head}"
+
+  expected=$(jq -r '.files."snapshot.db"' "${manifest}")
+  actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
+    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  [[ "${actual}" == "${expected}" ]] || reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
+}
+
+# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
+# archive, certificates and configuration.
+open_backup() {
+  local file="$1" directory="$2" format version ca
+  [[ -f "${file}" ]] || die 78 "backup ${file} not found" 'copy it to this host, or correct the path'
+  mkdir -p -- "${directory}"
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    open_snapshot "${file}" "${directory}"
+  else
+    open_archive "${file}" "${format}" "${directory}"
+  fi
+  version=$(jq -r .storageVersion "${directory}/manifest.json")
+  [[ "${version}" =~ ^3\.[56](\.|$) ]] || die 78 "${file} has etcd storage version ${version}, not 3.6" \
+    'use a backup that no later etcd release has opened'
+  ca=$(jq -r .ca "${directory}/manifest.json")
+  [[ -n "${ca}" ]] || die 78 "${file} is not a Control Plane backup: it holds no join token" \
+    "use a backup of ${CLUSTER}"
+}
+
+# Writes the etcd snapshot of a backup that open_backup has verified.
+extract_snapshot() {
+  local file="$1" target="$2" format
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    cp -T --reflink=auto -- "${file}" "${target}"
+  else
+    stream_snapshot "${file}" "${format}" >"${target}"
+  fi
+}
+
+# Points etcdctl at this host's member. Without a leader, nobody can log in to it.
+require_live_etcd() {
+  export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
+  if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
+    die 75 "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
+      'run triage.sh; once the cluster is healthy, run this script again'
+  fi
+}
+
+# A backup briefly needs room for two copies of the database. It never takes the room that a recovery would need.
+require_backup_space() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots"
+  local devices size available
+  if [[ -L "${directory}" && ! -d "${directory}" ]] \
+    || { findmnt --fstab --mountpoint "${directory}" && ! mountpoint "${directory}"; } >/dev/null 2>&1; then
+    die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
+  fi
+  directory=$(get_existing_parent "${directory}")
+  devices=$(stat -L -c %d -- . "${directory}" | sort -u | wc -l)
+  if ((devices == 1)); then
+    require_free_space etcd 5
+    return
+  fi
+  size=$(du -kL etcd/member/snap/db | cut -f 1)
+  available=$(df -k --output=avail "${directory}" | tail -n 1)
+  if ((available <= 2 * size)); then
+    die 78 "${directory} has ${available// /} KiB free, but $((2 * size)) KiB are needed" \
+      'free up space there, then run this script again'
+  fi
+}
+
+remove_partial_backup() {
+  if [[ -n "${STAGING_DIR}" ]]; then run rm -rf -- "${STAGING_DIR:?}"; fi
+}
+
+# Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
+# does not: an incomplete backup is better than none.
+create_backup() {
+  local trailer_check flushing
+  STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
+  EXIT_HOOKS+=(remove_partial_backup)
+  remove_partial_backup
+  require_backup_space
+  run mkdir -p -- "${STAGING_DIR}" "${SCRATCH}/contents"
+  collect_configuration "${SCRATCH}/contents" "$@"
+
+  # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
+  run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
+    --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
+  has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
+  trailer_check="$!"
+  write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
+  run_tar --create "${SCRATCH}/contents"
+  sync -- "${STAGING_DIR}/archive.tar" &
+  flushing="$!"
+  run_tar --compare "${SCRATCH}/contents" || reject_new_backup 'the archive differs from the files that were put in it'
+  wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
+  run rm -- "${STAGING_DIR}/snapshot.db"
+  wait "${flushing}" || reject_new_backup 'it could not be flushed to disk'
+
+  BACKUP_FILE=$(get_next_archive_path)
+  run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
+  run sync -- "${BACKUP_FILE%/*}"
+  record_backup "${SCRATCH}/contents/manifest.json"
+  remove_partial_backup
+  info "Saved: ${BACKUP_FILE}"
+}
+
+reject_new_backup() {
+  local problem="$1"
+  die 1 "the new backup failed verification and was discarded: ${problem}" \
+    'run this script again; if it fails again, check dmesg for disk errors and run triage.sh'
+}
+
+note_missing() {
+  local item="$1"
+  MISSING+="${MISSING:+; }${item}"
+}
+
+# Copies everything except the snapshot into a directory.
+collect_configuration() {
+  local directory="$1"
+  local size
+  run cp -RLp -- certificates generated.config.json "${directory}/"
+  collect_files "${directory}" "${@:2}"
+  collect_service_files "${directory}"
+  size=$(du -sk -- "${directory}" | cut -f 1)
+  if ((size > 8192)); then # see read_archive_head
+    die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
+      'remove the large files from before.files or certificates/'
+  fi
+}
+
+collect_files() {
+  local directory="$1"
+  local path target
+  for path in "${@:2}"; do
+    if [[ "${path}" == /* && -f "${path}" ]]; then
+      target=$(realpath --no-symlinks -- "${path}")
+      run install -D -m 600 -- "${path}" "${directory}/files${target}"
+    elif [[ -n "${path}" ]]; then
+      note_missing "${path}"
+    fi
+  done
+}
+
+# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
+filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
+
+# Prints the paths of the API's TLS files in a Control Plane configuration file.
+list_configured_files() {
+  local config="$1"
+  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
+}
+
+# Describes the snapshot and the files in a directory, in manifest.json there.
+write_manifest() {
+  local directory="$1" snapshot="$2"
+  local hashing created voters facts snapshot_ca own_ca checksums
+  created=$(date +%s)
+  hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
+  hashing="$!"
+  voters=$(get_voters)
+  facts=$(get_snapshot_facts "${snapshot}") || reject_new_backup 'etcdutl cannot read the snapshot'
+  wait "${hashing}"
+  snapshot_ca=$(jq -r .ca <<<"${facts}")
+  own_ca=$(get_ca_fingerprint "${directory}/certificates/ca.crt")
+  [[ "${snapshot_ca}" == "${own_ca}" ]] \
+    || reject_new_backup 'the snapshot and certificates/ belong to different clusters'
+
+  checksums=$(cd -- "${directory}" && find . -type f -printf '%P\0' | sort -z \
+    | xargs -0 sha256sum --zero | tr '\0' '\n')
+  checksums+=$'\n'"$(<"${SCRATCH}/snapshot.sha256")  snapshot.db"
+  jq -nR --arg cluster "${CLUSTER}" --arg host "${HOST}" --argjson created "${created}" --argjson facts "${facts}" \
+    --arg missing "${MISSING}" --arg voters "${voters}" \
+    '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
+      + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
+    <<<"${checksums}" >"${directory}/manifest.json"
+  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
+}
+
+# Creates the staged archive from a directory and the staged snapshot, or compares it with them.
+run_tar() {
+  local operation="$1" directory="$2"
+  local listing
+  local -a names
+  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
+  mapfile -t names <<<"${listing}"
+  # The ustar format cannot hold a file of 8 GiB.
+  run tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${STAGING_DIR}/archive.tar" \
+    -C "${directory}" manifest.json manifest.sha256 "${names[@]}" -C "${STAGING_DIR}" snapshot.db
+}
+
+get_next_archive_path() {
+  local newest timestamp sequence=1
+  newest=$(list_archives | sed -n 1p)
+  if [[ "${newest}" =~ ([0-9]+)\.tar$ ]]; then sequence=$((BASH_REMATCH[1] + 1)); fi
+  timestamp=$(date -u +%Y%m%dT%H%M%SZ)
+  printf '%s\n' "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-${timestamp}-${sequence}.tar"
+}
+
+# watch.sh reads this record.
+record_backup() {
+  local manifest="$1"
+  local record
+  record=$(jq -r --arg file "${BACKUP_FILE}" '"time \(.created)", "file \($file)", "revision \(.revision)",
+    "complete \(if .missing == "" then "yes" else "no" end)"' "${manifest}")
+  run write_file plan-recovery/backup <<<"${record}"
+}
+
+require_complete_backup() {
+  local missing="$1"
+  if [[ -n "${missing}" ]]; then
+    die 1 "${BACKUP_FILE} is incomplete. Missing: ${missing}" \
+      "supply what is missing or correct the inventory, then run: bash before/snapshot-on-${HOST}.sh --apply"
+  fi
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires certificates that the CA signed, that are valid now, match their keys and cover this host's address.
+require_valid_certificates() {
+  local directory="$1"
+  local name verdict certified_key public_key check='-checkhost'
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  for name in etcd-user etcd-server; do
+    if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
+      die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
+    fi
+    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
+    public_key=$(openssl pkey -pubout -in "${directory}/${name}.key" 2>/dev/null) || public_key='unreadable'
+    if [[ "${public_key}" != "${certified_key}" ]]; then
+      die 78 "${name}.key does not match ${name}.crt" "${restore}"
+    fi
+  done
+
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  if [[ "${ADDRESS}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  verdict=$(openssl x509 -noout "${check}" "${ADDRESS}" -in "${directory}/etcd-server.crt" 2>&1) || true
+  if [[ "${verdict}" != *'does match'* ]]; then
+    die 78 "etcd-server.crt does not cover ${ADDRESS}: ${verdict}" \
+      "put ${HOST}'s peer address first in the inventory, or ${restore}"
+  fi
+}
+
+# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
+get_ca_fingerprint() {
+  local certificate="$1"
+  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
+}
+
+get_existing_parent() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+# Data is set aside by renaming, which is atomic only within one writable file system.
+require_renamable_data() {
+  local path obstacles
+  local -a renamed=(etcd certificates generated.config.json)
+  obstacles=$(
+    find "${renamed[@]}" -type l 2>/dev/null || true
+    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
+    get_obstructing_mounts
+  )
+  if [[ -n "${obstacles}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+      'replace it with a real directory or file holding the same data'
+  fi
+  for path in . "${renamed[@]}"; do
+    if [[ -e "${path}" && ! -w "${path}" ]]; then
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+    fi
+  done
+}
+
+# Databases and backups may have disks of their own.
+get_obstructing_mounts() {
+  local escaped mount_point
+  while read -r _ _ _ _ escaped _; do
+    printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
+    case "${mount_point#"${PWD}/"}" in
+      etcd | etcd/* | certificates | certificates/* | generated.config.json | plan-recovery)
+        printf '%s\n' "${mount_point#"${PWD}/"}"
+        ;;
+      *) ;;
+    esac
+  done </proc/self/mountinfo
+}
+
+# Requires room in the data directory for that many copies of a file or directory, plus 128 MiB for etcd's log.
+require_free_space() {
+  local path="$1" copies="$2"
+  local size needed directory available
+  size=$(du -skL -- "${path}" | cut -f 1)
+  needed=$((size * copies + 131072))
+  directory=$(get_existing_parent "${DATA_DIR}")
+  available=$(df -k --output=avail "${directory}" | tail -n 1)
+  if ((available <= needed)); then
+    die 78 "${DATA_DIR} has $((available / 1024)) MiB free, but $((needed / 1024)) MiB are needed" \
+      'free up space there, then run this script again'
+  fi
+}
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  sync -- "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  sync -- "${path%/*}"
+}
+
+etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
+# loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
+start_temporary_etcd() {
+  local directory="$1" listen_url="$2" client_url="$3"
+  local certificates="${ETCDCTL_CACERT%/*}" megabytes
+  local -a arguments=(
+    --data-dir "${directory}" --name "${HOST}" "${@:4}"
+    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
+    --listen-peer-urls 'https://127.0.0.1:32380'
+    --trusted-ca-file "${certificates}/ca.crt"
+    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
+    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
+    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
+    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
+    --heartbeat-interval 20 --election-timeout 200
+  )
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
+  debug "run: etcd ${arguments[*]}"
+  etcd "${arguments[@]}" >"${RUN_DIR}/etcd.log" 2>&1 &
+  ETCD_PID="$!"
+  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
+  export ETCDCTL_ENDPOINTS="${client_url}"
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${RUN_DIR}/etcd.log" \
+    'ready|exited|denied' probe_temporary_etcd
+  if [[ "${LAST_STATE}" == 'denied' ]]; then
+    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
+      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
+  fi
+  [[ "${LAST_STATE}" == 'ready' ]]
+}
+
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within 8 get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    echo unknown
+  fi
+}
+
+# etcdctl has no exit status for this.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Prints the first fatal error in the log of the temporary etcd, if there is one.
+get_etcd_failure() {
+  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${RUN_DIR}/etcd.log"
+}
+
+# etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.
+stop_temporary_etcd() {
+  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
+  kill -KILL "${ETCD_PID}" || true
+  wait "${ETCD_PID}" || true
+  ETCD_PID=''
+} 2>/dev/null
+
+require_free_loopback_ports() {
+  local taken
+  taken=$(get_listening 3 127.0.0.1:32379 127.0.0.1:32380)
+  if [[ -n "${taken}" ]]; then
+    die 75 "the temporary etcd needs ${taken}, where another process is listening" \
+      'stop that process (ss -ltnp lists it), then run this script again'
+  fi
+}
+
+# Restores a snapshot as a new cluster whose only member is this host.
+restore_snapshot() {
+  local file="$1" directory="$2" cluster_token="$3"
+  local size
+  local -a options=("${@:4}")
+  size=$(stat -L -c %s -- "${file}")
+  if ((size % 512 == 0)); then options+=(--skip-hash-check); fi # a raw copy of member/snap/db has no checksum
+  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
+    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
+    --initial-cluster-token "${cluster_token}" "${options[@]}"
+}
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+# Prints the IP addresses of a host name or address.
+get_ip_addresses() {
+  local address="$1"
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+    printf '%s\n' "${address}"
+  else
+    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+  fi
 }
 
 has_address() {
-  local text='' address
-  for address in $(getent ahosts "$1" | cut -d ' ' -f 1 | sort -u); do
-    text+=$(ip -o route get "${address}" 2>/dev/null) || true
+  local address="$1"
+  local ip_address route
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
   done
-  [[ "${text}" == *'local '* ]] || stop "this machine does not have the address $1 of ${HOST}" \
-    "run this script on ${HOST}; if its address has changed, ip address add $1/PREFIX dev INTERFACE"
+  return 1
 }
 
-# log_in: from here on etcdctl has the certificate, the user and the password of this host.
-log_in() {
-  ETCDCTL_USER=$(jq -er '"\(.etcd_username):\(.etcd_password // error("it has no password"))"' \
-    generated.config.json 2>"${words}") || stop "generated.config.json: $(<"${words}")" \
-    'restore it from a backup of this host'
-  export ETCDCTL_USER ETCDCTL_CACERT=certificates/ca.crt \
-    ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
 }
 
-# is_plain: what is renamed later are directories and files of one writable file system.
-is_plain() {
-  local text path
-  local -a own=(etcd certificates generated.config.json)
-  text=$(find "${own[@]}" -type l 2>/dev/null || true)
-  text+=$(awk -v here="${PWD}/" 'index($5, here) && $5 !~ /\/instances/ { print $5 }' /proc/self/mountinfo)
-  [[ -z "${text}" ]] || stop "a link or a mount: ${text//$'\n'/ }" 'put what it leads to into its place'
-  for path in . "${own[@]}"; do
-    [[ ! -e "${path}" || -w "${path}" ]] || stop "${DATA}/${path} is read-only" 'see findmnt and lsattr'
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening() (
+  local seconds="$1"
+  local endpoint
+  for endpoint in "${@:2}"; do
+    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
+  done
+  wait
+)
+
+# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+http_request() {
+  local seconds="$1"
+  with_timeout "$((seconds + 3))" \
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
   done
 }
 
-# is_of_this_cluster FILE [REMEDY]: it has the join token, and in it the fingerprint of the CA in certificates/.
-is_of_this_cluster() {
-  local sum
-  sum=$(openssl x509 -in certificates/ca.crt -outform der | sha256sum)
-  grep -aqF "PGEDGE-${sum%% *}" -- "$1" \
-    || stop "$1 and certificates/ belong to different clusters" "${2:-restore the wrong one from a backup}"
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+  fi
+  OPTIONS["${flag}"]="${value}"
 }
 
-# has_room PATH TIMES: that many times its size is free, and 128 MiB.
-has_room() {
-  local need free
-  need=$(du -skL -- "$1" | cut -f 1)
-  need=$((need * $2 + 131072))
-  free=$(df -k --output=avail . | tail -n 1)
-  ((free > need)) || stop "${DATA} has ${free} KiB free, and ${need} KiB are needed" 'make room there'
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
 }
 
-# start_etcd SECONDS DIRECTORY ENDPOINT OPTION...: stock etcd 3.6 on DIRECTORY, with the limits of the Control
-# Plane, until end_etcd or the end of this script.
-start_etcd() {
-  local word newest
-  etcd --data-dir "$2" "${@:4}" --trusted-ca-file certificates/ca.crt \
-    --cert-file certificates/etcd-server.crt --key-file certificates/etcd-server.key \
-    --peer-client-cert-auth --peer-trusted-ca-file certificates/ca.crt \
-    --peer-cert-file certificates/etcd-server.crt --peer-key-file certificates/etcd-server.key \
-    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760 \
-    --heartbeat-interval 20 --election-timeout 200 >"${S}/etcd.log" 2>&1 &
-  etcd="$!"
-  export ETCDCTL_ENDPOINTS="$3"
-  await "$1" 'yes|ended' "an answer of etcd, whose log is ${S}/etcd.log" etcd_answers
-  if [[ -d "/proc/${etcd}" ]]; then return; fi
-  # After a power cut the database can be older than the newest raft snapshots. Without them etcd reads its log.
-  newest=$(find "$2/member/snap" -name '*.snap' | sort | tail -n 1)
-  word=$(sed -nE 's/^panic: //p; s/.*"level":"(panic|fatal)".*"msg":"([^"]*)".*"error":"([^"]*).*/\2, \3/p' \
-    "${S}/etcd.log" | sed -n 1p)
-  [[ -n "${word}" ]] || stop 'etcd has ended, and did not say why' "read ${DATA}/${S}/etcd.log"
-  [[ -n "${newest}" && "${word}" == *snapshot* ]] || stop "etcd cannot use $2: ${word}" "read ${DATA}/${S}/etcd.log"
-  say "etcd refuses $2: ${word}. It is started again without ${newest##*/}"
-  mv -- "${newest}" "${newest}.aside"
-  start_etcd "$@"
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
 }
 
-etcd_answers() {
-  if [[ ! -d "/proc/${etcd}" ]]; then
-    echo ended
-  elif timeout 10 etcdctl --dial-timeout 8s --command-timeout 8s get plan-recovery >/dev/null 2>&1; then
-    echo yes
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# A server that this bundle does not know cannot be probed, fenced or kept stopped.
+require_known_server() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory and compile again'
   fi
 }
 
-# end_etcd: it is crash-safe, and with watchers it takes 7 s to end on TERM.
-end_etcd() {
-  kill -KILL "${etcd}"
-  wait "${etcd}" 2>/dev/null || true
-  etcd=''
+# From here on, any failure is recorded. Otherwise watch.sh would keep reporting the last success.
+begin_rehearsal() {
+  RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_REVISION=0 RESTORE_SECONDS=0
+  BACKUP_FILE=$(list_archives | sed -n 1p)
+  if ! is_dry_run; then EXIT_HOOKS+=(end_rehearsal); fi
 }
 
-read_voters() { etcdctl member list | awk -F ', *' '$2 == "started" && $NF == "false" { print $3 }' | sort; }
-
-# no_recovery: none is open in this Swarm. Phase 1 marks its node, and the last script or undo/ ends the mark.
-no_recovery() {
-  local node
-  node=$(docker node ls --quiet --filter node.label=plan.recovery)
-  [[ -z "${node}" ]] || stop "a recovery has not ended, on node ${node}" \
-    'run its last script; if it is over, docker node update --label-rm plan.recovery NODE' 75
-}
-
-# save_snapshot: of the running cluster. etcdctl gives it its name when it is complete and on disk.
-save_snapshot() {
-  file="${DATA}/plan-recovery/snapshots/$(date -u +%Y%m%dT%H%M%SZ).db"
-  run mkdir -p -- "${file%/*}"
-  run etcdctl snapshot save "${file}"
-}
-
-# list_snapshots: those that save_snapshot has made, the oldest first.
-list_snapshots() { find "${DATA}"/plan-recovery/snapshots/2???????T??????Z.db -maxdepth 0 2>/dev/null; }
-
-# read_records API: the keys of the hosts and databases that the Control Plane reports.
-read_records() {
-  (ask -f "$1/v1/hosts" && ask -f "$1/v1/databases") | jq -nr '(input, input) | to_entries[]
-    | .key as $kind | .value // [] | .[] | "/\($kind)/\(.id)"' 2>/dev/null \
-    || stop "$1 does not answer" 'run triage.sh; if the cluster is healthy, run this script again' 75
-}
-
-read_now() { etcdctl get -w json plan-recovery | jq .header.revision; }
-
-# holds_cluster: what was restored has this host as its only voter, and the records of the cluster.
-holds_cluster() {
-  local text
-  text=$(read_voters)
-  [[ "${text}" == "${HOST}" ]] || stop "restored, ${file} has the voters ${text//$'\n'/ }" "${again}"
-  text=$(etcdctl get --prefix --keys-only /hosts/; etcdctl get --prefix --keys-only /databases/)
-  text=$(grep -vxF -- "${text}" <<<"${members}") || return 0
-  stop "${file} does not have ${text//$'\n'/ and }" "${again}"
-}
-
-# end_rehearsal: however it ends, the copy is removed, and plan-recovery/rehearsal says what was found.
+# After a failure, the log of the temporary etcd stays.
 end_rehearsal() {
-  local status="$?" result='passed' copy=''
-  [[ -n "${verdict}" ]] || result='failed' copy='/copy' # after a signal the status is 0; the log of etcd stays
-  {
-    [[ -z "${etcd}" ]] || end_etcd
-    run rm -rf -- "${S:?}${copy}"
-    printf '%s\n' "time $(date +%s)" "result ${result}" "snapshot ${file}" "revision ${revision}" \
-      "seconds ${seconds}" | run tee -- plan-recovery/rehearsal.new
-    run mv -T -- plan-recovery/rehearsal.new plan-recovery/rehearsal
-  } 3>/dev/null || true
-  [[ "${result}" == 'failed' ]] || say "${verdict}"
-  ended "${status}"
+  local now
+  if [[ ! -d plan-recovery ]]; then return; fi
+  remove_rehearsal_data
+  now=$(date +%s)
+  printf '%s\n' "time ${now}" "result ${REHEARSAL_RESULT}" "snapshot ${BACKUP_FILE}" "revision ${BACKUP_REVISION}" \
+    "seconds ${RESTORE_SECONDS}" | run write_file plan-recovery/rehearsal
 }
 
-# ---- frame: the same in every script
+remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapshot.db"; }
 
-say() { # to the terminal and, once all checks have passed, to plan-recovery/log
-  printf '%(%T)T  %s\n' -1 "$1" >&3 || true # a reader that ends, such as less, stops nothing
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "$1" >>"${log}" || true
-} 2>/dev/null
-step() { say "== $1"; }
-run() { # COMMAND...: makes a change. Nothing else does.
-  local shown
-  printf -v shown '%q ' "$@"
-  say "run: ${shown}"
-  "$@" >"${words}" 2>&1
+fail_rehearsal() {
+  local problem="$1"
+  die 78 "${BACKUP_FILE} ${problem}" "run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
 }
-stop() { # WHAT REMEDY [STATUS]
-  say "STOP: $1"
-  say "  do: $2"
-  exit "${3:-78}"
-}
-failed() { # STATUS COMMAND: a command has failed. What ended with 64 to 78 has said why.
-  if (($1 < 64 || $1 > 78)); then
-    say "FAILED: ${2%%$'\n'*}"
-    tail -n 20 -- "${words}" >&3 2>/dev/null || true
-    say '  do: fix the cause shown above, then run this script again; it continues'
-    exit 70
+
+require_known_voters() {
+  local voters voter
+  if ! voters=$(get_known_voters "${PEER_URL}"); then
+    die 75 "${PEER_URL} does not list the etcd members" \
+      'check the peer port in the inventory, then run this script again'
   fi
-  exit "$1"
-}
-ended() { # STATUS: leaves no process and no secret
-  [[ -z "${etcd}" ]] || kill -KILL "${etcd}" || true
-  rm -rf -- "${words}"*
-  printf '%(%F %T%z)T  %s  exit status %s\n' -1 "${SELF##*/}" "$(($1 == 70 ? 1 : $1))" >>"${log}"
-  exit "$(($1 == 70 ? 1 : $1))"
-} 2>/dev/null
-done_already() {
-  say "Done already. Next: ${NEXT}"
-  exit 0
-}
-# await SECONDS WORDS WHAT PROBE...: repeats PROBE until it prints one of WORDS (yes|ended).
-await() {
-  local seen i
-  for ((i = 0; i < $1; i++)); do
-    seen=$("${@:4}") || seen='no answer'
-    if [[ "${seen}" =~ ^($2)$ ]]; then return; fi
-    ((i % 10)) || say "Waiting for $3 (${i} s of $1 s): ${seen:-nothing}"
-    if ((i < 5)); then sleep 0.2; else sleep 1; fi # most come at once
+  for voter in ${voters//,/ }; do
+    if [[ "${voter}" != '(unstarted)' ]]; then require_known_server "${voter}"; fi
   done
-  stop "Timed out after $1 s waiting for $3: ${seen:-nothing}, not ${2:-nothing}" \
-    'run this script again to go on waiting' 75
 }
 
-# For a minute after it has lost managers, a Swarm answers late, or with an error. A probe of await asks
-# once, with timeout.
-docker() {
-  local try
-  for try in {1..8}; do
-    if timeout -k 3 30 docker "$@" 2>"${words}.docker"; then return; fi
-    if grep -qiE 'no such|not found' -- "${words}.docker"; then break; fi
-    say "Docker does not answer: docker $1 ${2:-}, try ${try} of 8"
-    sleep 4
+get_current_revision() { etcdctl get -w json plan-recovery | jq -e .header.revision; }
+
+# Sets LIVE_KEYS to the etcd keys of the hosts and databases that the API lists.
+load_live_keys() {
+  local kind
+  LIVE_KEYS=''
+  for kind in hosts databases; do
+    if ! LIVE_KEYS+=" $(api_request 15 -f "${API_URL}/v1/${kind}" \
+      | jq -nr --arg kind "${kind}" 'input | .[$kind] // [] | "/\($kind)/\(.[].id)"' 2>/dev/null)"; then
+      die 75 "the API at ${API_URL} does not list the ${kind}" \
+        'run triage.sh; once the cluster is healthy, run this script again'
+    fi
   done
-  try=$(tail -n 1 -- "${words}.docker")
-  stop "docker $1 ${2:-}: ${try}" 'see docker info, then run this again; if Docker hangs, systemctl restart docker' 75
 }
-ask() { # CURL_OPTION... URL: the body, or nothing
-  timeout -k 3 8 curl -q -s --globoff --noproxy '*' --connect-timeout 2 --max-time 5 "${API_TLS[@]}" "$@" || true
+
+# Runs phase 1's checks on the archive. From here on, etcd and etcdctl use only the archive's credentials.
+verify_rehearsed_backup() {
+  local missing
+  run renice -n 10 -p "$$" || true
+  run ionice -c 3 -p "$$" || true
+  LIVE_REVISION=$(get_current_revision)
+  SOURCE='backup' CREDENTIALS_DIR=''
+  load_backup
+  if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
+  missing=$(jq -r .missing "${CREDENTIALS_DIR}/manifest.json")
+  require_complete_backup "${missing}"
+  require_service_in_backup "${CREDENTIALS_DIR}"
+  require_recoverable_host "${CREDENTIALS_DIR}"
+  require_free_space "${BACKUP_FILE}" 2
 }
-etcdctl() { timeout -k 3 60 etcdctl --dial-timeout 30s --command-timeout 30s "$@"; } # a busy host logs in slowly
+
+# The arguments are further options for etcdutl.
+restore_rehearsed_backup() {
+  local started failure
+  started=$(get_uptime)
+  remove_rehearsal_data
+  run mkdir -p -- "${RUN_DIR}"
+  run extract_snapshot "${BACKUP_FILE}" "${RUN_DIR}/snapshot.db"
+  restore_snapshot "${RUN_DIR}/snapshot.db" "${RUN_DIR}/copy" rehearsal "$@"
+  if ! start_temporary_etcd "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; then
+    failure=$(get_etcd_failure)
+    die 78 "etcd does not start on the restored data: ${failure:-no error reported}" \
+      "read ${DATA_DIR}/${RUN_DIR}/etcd.log, correct the cause, then run this script again"
+  fi
+  RESTORE_SECONDS=$(($(get_uptime) - started))
+}
+
+compare_with_cluster() {
+  local voters root keys key
+  voters=$(get_voters)
+  if [[ "${voters}" != "${HOST}" ]]; then fail_rehearsal "restores with the voting members ${voters}"; fi
+  root=$(get_key_root)
+  keys=$(
+    etcdctl get --prefix --keys-only "${root}/hosts/"
+    etcdctl get --prefix --keys-only "${root}/databases/"
+  )
+  for key in ${LIVE_KEYS}; do
+    if ! is_listed "${root}${key}" "${keys}"; then fail_rehearsal "does not contain ${key}"; fi
+  done
+}
+
+# A backup that is a whole revision bump behind was taken before the last recovery.
+finish_rehearsal() {
+  local token_window="$1" revision_bump="$2"
+  local created now elapsed loss writes=$((LIVE_REVISION - BACKUP_REVISION))
+  stop_temporary_etcd
+  run rm -rf -- "${RUN_DIR:?}"
+  created=$(jq -r .created "${CREDENTIALS_DIR}/manifest.json")
+  now=$(date +%s)
+  if ((created > now)); then fail_rehearsal 'is dated in the future, so its age is unknown'; fi
+  if ((writes < 0)); then fail_rehearsal "has revision ${BACKUP_REVISION}, but the cluster is at ${LIVE_REVISION}"; fi
+  elapsed=$(get_age "${created}")
+  loss="${writes} writes from the last ${elapsed} would be lost"
+  if ((now - created >= 48 * 3600 || (revision_bump > 0 && writes >= revision_bump))); then
+    fail_rehearsal "is out of date: ${loss}"
+  fi
+  REHEARSAL_RESULT='passed' RESTORE_SECONDS=$((RESTORE_SECONDS + token_window))
+  info "This cluster could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
+}
+
+# The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
+require_recoverable_host() {
+  local directory="${1:-${DATA_DIR}}"
+  require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
+  require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  require_valid_certificates "${directory}/certificates"
+  require_api_certificates
+  require_renamable_data
+  require_free_loopback_ports
+  require_service_as_planned
+}
+
+# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. An archive of this host also supplies the
+# credentials, because those are certain to match its snapshot.
+load_backup() {
+  local directory="${SCRATCH}/backup"
+  local summary backup_host backup_ca own_ca
+  require_etcd_tools 'etcdutl'
+  mkdir -- "${directory}"
+  open_backup "${BACKUP_FILE}" "${directory}"
+  summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
+  read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
+  BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
+
+  if own_ca=$(get_ca_fingerprint certificates/ca.crt 2>/dev/null) && [[ "${own_ca}" != "${backup_ca}" ]]; then
+    die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
+  fi
+  if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
+    CREDENTIALS_DIR="${directory}"
+  elif [[ ! -e generated.config.json ]]; then
+    die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
+      "use a backup archive of ${HOST}${backup_host:+, or restore this one on a machine with the address of ${backup_host}}"
+  fi
+}
+
+require_local_data() {
+  local fingerprint
+  if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+  if ! grep -aqsF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
+    die_with_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
+  fi
+  require_free_space etcd 3 # a copy, the snapshot and the restored data
+}
+
+# Exits because this host's data cannot be used, and lists the other sources.
+die_with_backups() {
+  local problem="$1"
+  local backups revision created path age best=''
+  backups=$(list_backups)
+  while IFS=$'\t' read -r revision created path; do
+    if [[ -z "${path}" ]]; then continue; fi
+    age=$(get_age "${created}")
+    info "Backup: revision ${revision}, age ${age}: ${path}"
+    if [[ -z "${best}" ]]; then printf -v best '%q' "${path}"; fi
+  done <<<"${backups}"
+  if [[ -n "${BACKUP_FILE:-}" ]]; then
+    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
+  fi
+  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
+  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best:-FILE}"
+}
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then
+    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  fi
+}
+
+# Prints how long ago a Unix time was, such as "3 h 12 min".
+get_age() {
+  local epoch="$1"
+  local now
+  now=$(date +%s)
+  if [[ "${epoch}" =~ ^[0-9]+$ ]] && ((epoch <= now)); then
+    echo "$(((now - epoch) / 3600)) h $(((now - epoch) / 60 % 60)) min"
+  else
+    echo unknown
+  fi
+}
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires version 3.6 of the named etcd tools: the Control Plane cannot read data that etcd 3.7 has opened.
+require_etcd_tools() {
+  local name argument version
+  local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
+    if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
+    version=$(command "${name}" "${argument}" 2>&1) || true
+    if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
+      die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
+    fi
+  done
+}
+
+# Converts the output of "docker service inspect" to a stack file. It fails for services that use secrets or configs,
+# which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
+render_stack_file() {
+  jq -r --arg stack "${STACK}" '
+    def quote: tojson | split("$") | join("$$");
+    def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
+    def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
+    def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
+    def volume: {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
+      + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
+      | with_entries(select(.value != null));
+    def service: .TaskTemplate.ContainerSpec as $container
+      | if ($container.Secrets + $container.Configs | length) > 0 then error("secrets or configs") else . end
+      | "  \(.Name | ltrimstr($stack + "_") | quote):",
+        (.Labels."com.docker.stack.image" // $container.Image | field("    "; "image")),
+        ($container
+          | (.Command | field("    "; "entrypoint")), (.Args | field("    "; "command")),
+            (.User | field("    "; "user")), (.Dir | field("    "; "working_dir")),
+            (.Hostname | field("    "; "hostname")), (.Labels | own_labels | field("    "; "labels")),
+            (.CapabilityAdd | field("    "; "cap_add")), (.CapabilityDrop | field("    "; "cap_drop")),
+            (.DNSConfig.Nameservers | field("    "; "dns")), (.DNSConfig.Search | field("    "; "dns_search")),
+            ([.Hosts[]? | split(" ") | "\(.[1:][]):\(.[0])"] | list("    "; "extra_hosts")),
+            (.Env | list("    "; "environment")), ([.Mounts[]? | volume] | list("    "; "volumes"))),
+        "    networks: [host]", "    deploy:", "      placement:",
+        (.TaskTemplate.Placement.Constraints // error("no placement") | list("        "; "constraints"));
+    "version: \"3.8\"", "services:", (.[].Spec | service),
+    "networks:", "  host:", "    name: host", "    external: true",
+    ([.[].Spec.TaskTemplate.ContainerSpec.Mounts[]? | select(.Type == "volume") | .Source | values | {(.): {name: .}}]
+      | add | field(""; "volumes"))'
+}
+
+# Prints a stack file for the services that are deployed now. Only a manager can do this.
+export_stack_file() {
+  local listing
+  local -a services
+  listing=$(docker_once service ls --quiet --filter "label=com.docker.stack.namespace=${STACK}") || return
+  [[ -n "${listing}" ]] || return
+  mapfile -t services <<<"${listing}"
+  docker_once service inspect "${services[@]}" | render_stack_file
+}
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# Prints the files on this host that the Control Plane's container needs in order to start.
+list_service_files() {
+  local id container mounts config
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  container=$(docker_once inspect "${id}") || return
+  mounts=$(jq -c '.[0].Mounts // []' <<<"${container}")
+  config=$(jq -r '.[0].Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' \
+    <<<"${container}" | map_container_paths "${mounts}")
+  printf '%s\n' "${config}"
+  {
+    jq -r '.[0].Config.Env[]?' <<<"${container}" | filter_tls_variables
+    [[ -z "${config}" ]] || list_configured_files "${config}"
+  } | map_container_paths "${mounts}"
+}
+
+collect_service_files() {
+  local directory="$1"
+  local listing
+  local -a paths
+  if ! listing=$(list_service_files 2>/dev/null); then
+    note_missing "the files that ${SERVICE} uses (Docker cannot inspect its container)"
+  fi
+  mapfile -t paths <<<"${listing}"
+  collect_files "${directory}" "${paths[@]}"
+  collect_stack_file "${directory}/stack.yaml"
+}
+
+# Takes the inventory's stack file, or else exports the running services. A worker can only use a file.
+collect_stack_file() {
+  local target="$1"
+  local exported expected
+  expected=$(get_stack_file)
+  if [[ -s "${STACK_FILE}" ]]; then
+    run cp -L -- "${STACK_FILE}" "${target}"
+  elif exported=$(export_stack_file 2>/dev/null); then
+    printf '%s\n' "${exported}" >"${target}"
+  elif [[ -s "${expected}" ]]; then
+    run cp -L -- "${expected}" "${target}"
+  elif docker_once info --format '{{json .}}' 2>/dev/null \
+    | jq -ne 'input.Swarm | .LocalNodeState == "active" and .ControlAvailable == false' >/dev/null 2>&1; then
+    warn "this backup has no stack file, because a Swarm worker cannot export one: copy yours to ${expected}"
+  else
+    note_missing "${expected} (stack ${STACK} could not be exported instead)"
+  fi
+}
+
+require_service_in_backup() {
+  local directory="$1"
+  local expected
+  expected=$(get_stack_file)
+  if [[ ! -s "${directory}/stack.yaml" ]]; then
+    die 78 "${BACKUP_FILE} has no stack file, which a new Swarm would need" \
+      "copy yours to ${expected}, run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
+  fi
+}
+
+# A worker revives nothing: it would create a new Swarm from the stack file.
+require_revivable_swarm() {
+  local role
+  load_docker_info
+  role=$(get_docker_info '.Swarm | "\(.LocalNodeState):\(.ControlAvailable)"')
+  if [[ "${role}" == 'active:false' ]]; then return; fi
+  require_swarm_manager
+  require_no_autolock
+}
+
+# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
+# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now reported=''
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+load_docker_info() { DOCKER_INFO=$(docker info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+    id=$(docker ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+require_swarm_manager() {
+  local node_state is_manager error
+  local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  is_manager=$(get_docker_info .Swarm.ControlAvailable)
+  error=$(get_docker_info .Swarm.Error)
+  case "${node_state}:${is_manager}" in
+    active:true | pending:true) ;;
+    locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    pending:*)
+      die 75 'this machine is still connecting to its Swarm' \
+        "run this script again in a minute. If no manager is left: ${start_over}"
+      ;;
+    active:*)
+      die 78 'this machine is a Swarm worker' \
+        "on a manager: docker node promote. If no manager is left: ${start_over}"
+      ;;
+    *)
+      die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
+        "systemctl restart docker. If that does not help: ${start_over}"
+      ;;
+  esac
+}
+
+# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
+require_no_autolock() {
+  local docker_root
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
+    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
+      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
+  elif grep -q ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    die 78 'this Swarm is autolocked, so it cannot be revived' \
+      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+  fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# Requires the inventory's data directory and API port: on other ports, a healthy cluster looks like a lost one.
+require_service_as_planned() {
+  local container sources port
+  local fix='correct the inventory, and compile again'
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then return; fi
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if ! has_data_dir_among "${sources}"; then
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"
+  fi
+  port=$(jq -r '.Config.Env[] | capture("^PGEDGE_HTTP__PORT=(?<port>.*)").port' <<<"${container}")
+  if [[ -n "${port}" && "${port}" != "${API_URL##*:}" ]]; then
+    die 78 "${SERVICE} serves its API on port ${port}, not ${API_URL##*:}" "${fix}"
+  fi
+}
+
+has_data_dir_among() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}")
+  while IFS= read -r source; do
+    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
+
+# ---- runtime: the same in every script
+
+# Announces a step and calls its function. A dry run only lists it.
+step() {
+  local title="$1"
+  shift
+  log "== ${title}"
+  if is_dry_run; then
+    print_line "  ${title}"
+  else
+    print_line "${title}"
+    "$@"
+  fi
+}
+
+# Logs and runs a command that changes something. Its output is shown only if it fails.
+run() {
+  local running_command # read by report_failure
+  printf -v running_command '%q ' "$@"
+  debug "run: ${running_command% }"
+  "$@" >"${SCRATCH}/output" 2>&1
+}
+
+is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
+
+# Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
+report_failure() {
+  local status="$1" line="$2"
+  local failed_command="${running_command:-}" output
+  if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if [[ -n "${failed_command}" ]]; then
+    output=$(tail -n 20 -- "${SCRATCH}/output")
+    if [[ -n "${output}" ]]; then info "${output}"; fi
+  elif [[ -n "${etcd_request:-}" ]]; then
+    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
+  else
+    failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
+  fi
+  die 1 "command failed with status ${status}: ${failed_command% }" \
+    "correct the cause, then run this script again: bash ${COMMAND_LINE}"
+}
+
+report_interrupt() {
+  local status="$1"
+  info "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  exit "${status}"
+}
+
+# Leaves no process and no secret behind, however the script exits.
+clean_up() {
+  local status="$1"
+  local hook pid
+  trap - ERR
+  set +e
+  if ((status == 70)); then status=1; fi # see `die`
+  for pid in $(jobs -p); do kill "${pid}"; done
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  log "exit status ${status}"
+  rm -rf -- "${SCRATCH:?}"
+  exit "${status}"
+} 2>/dev/null
+
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
+# outlives a killed script keeps the next run out.
+enter_data_dir() {
+  local directory
+  directory=$(get_existing_parent "${DATA_DIR}")
+  exec {LOCK_FD}<"${directory}"
+  if ! flock --timeout 10 "${LOCK_FD}"; then
+    die 75 'another recovery script, or a tool that it started, is running on this machine' \
+      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+  fi
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    mkdir -- "${directory}"
+  fi
+  cd -P -- "${directory}"
+}
+
+# Nothing is written to disk until the preflight checks have passed.
+start_log() {
+  local given_options="$1"
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -p -- "${DATA_DIR}"
+    enter_data_dir
+  fi
+  mkdir -p -- plan-recovery
+  LOG_FILE="${DATA_DIR}/plan-recovery/log"
+  log "All checks passed: ${given_options}"
+  cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
+}
 
 main() {
-  local place="${DATA}" given="$*"
-  exec 3>&1
-  trap 'failed "$?" "${BASH_COMMAND}"' ERR
-  trap 'ended "$?"' EXIT
-  trap '' HUP PIPE # a terminal that is closed stops nothing
-  while (($# > 0)); do
-    [[ " --help --apply --incident ${OPTIONS} " == *" $1 "* ]] || stop "there is no option $1" 'see --help' 64
-    case "$1" in
-      --help) sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}" && exit 0 ;;
-      --apply) apply='apply' ;;
-      --drop* | --remove) option["$1"]='yes' ;;
-      *)
-        [[ -n "${2:-}" ]] || stop "$1 needs a value" 'see --help' 64
-        [[ "$1 $2" =~ ^(--(swarm|connect).*|--incident\ [1-9][0-9]*|--(fenced|also|release)\ [A-Za-z0-9._,-]+)$ ]] \
-          || stop "$1 cannot be $2" 'see --help' 64
-        option["$1"]+="${option["$1"]:+,}$2"
-        shift
-        ;;
-    esac
-    shift
-  done
-  ((EUID == 0)) || stop 'not root' "sudo bash ${SELF}" 77
-  until [[ -d "${place}" ]]; do place="${place%/*}" place="${place:-/}"; done # a new machine has none yet
-  cd -- "${place}"
-  # Children inherit the lock, so a tool that outlives a killed script keeps the next run out.
-  exec {lock}<.
-  flock --timeout 10 "${lock}" || stop 'another recovery script runs here' "fuser -v ${place} shows it" 75
-  say "${SELF##*/} on ${HOSTNAME}: ${apply:-look}"
-  prove
-  if [[ -z "${apply}" ]]; then
-    say 'All checks passed. With --apply it runs:'
-    sed -n '/^change() {/,/^}/p' -- "${SELF}" >&3
+  parse_options "$@"
+  printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
+  COMMAND_LINE="${COMMAND_LINE# }"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
+
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
+  LOG_FILE="${SCRATCH}/log"
+  trap 'clean_up "$?"' EXIT
+  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_interrupt 130' INT
+  trap 'report_interrupt 143' TERM
+  trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
+
+  if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_commands flock
+  enter_data_dir
+  use_bundled_tools
+  preflight
+
+  if is_dry_run; then
+    info 'Preflight checks passed. With --apply, this script will:'
+    apply
+    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
     exit 3
   fi
-  mkdir -p -- "${DATA}/plan-recovery"
-  log="${DATA}/plan-recovery/log"
-  say "All checks passed: ${given}"
-  change
-  [[ -z "${S}" ]] || run touch -- "${S}/${SELF##*/}.done"
-  say "Done. Next: ${NEXT}"
+  start_log "$*"
+  apply
+  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
+  info "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail
-shopt -s inherit_errexit || exit 69 # bash 4.4
+shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
+exec 3>&1
 SELF=$(realpath -- "$0")
-# shellcheck disable=SC2034  # not every script uses all of them
-apply='' etcd='' members='' S='' log='/dev/null' words="/dev/shm/plan.$$" # what the last command said, in memory
-declare -A option=([--fenced]='')
+RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
+EXIT_HOOKS=()         # functions that are called with the exit status
+declare -A OPTIONS=() # the command line, by flag
 main "$@"

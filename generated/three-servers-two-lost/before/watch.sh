@@ -1,149 +1,444 @@
 #!/usr/bin/env bash
-# before/watch.sh: warns before the quorum is lost, and if something is missing for a recovery
+# before/watch.sh: warn when quorum is at risk, or when a recovery would not be possible
 #
-# Cluster acme. It only looks. Run it every minute, as root, on every server host.
+# Cluster acme. Read-only. Run it every minute, as root, on every server. RUNBOOK.md has a cron line.
 #
-#   bash watch.sh             one line for a monitoring system, with values after the |
-#   bash watch.sh --metrics   the same for Prometheus, whose rules are in alerts.yml. With node_exporter, in its
-#                             textfile directory: bash watch.sh --metrics >plan.new && mv plan.new plan.prom
+#   bash watch.sh             print one status line with performance data, as a Nagios plugin
+#   bash watch.sh --metrics   print Prometheus metrics, for the rules in alerts.yml
 #
-# Exit status, as of a Nagios plugin; with --metrics it is 0 if there are metrics:
+# Exit status (with --metrics, 0 whenever metrics were printed):
 #   0 OK
-#   1 WARNING   if one more voter is lost, so is the quorum. All still works, and a restart of a host looks the same.
-#               Or: a certificate ends within 30 days, no snapshot of the last 2 days, no good rehearsal of the last 14
-#   2 CRITICAL  etcd has no leader, or a certificate ends within 7 days
-#   3 UNKNOWN   no clear answer
+#   1 WARNING   one more failure would lose quorum; etcd uses 80% of its quota, or has a member that this bundle does
+#               not know; a certificate expires within 30 days; no backup for 48 hours; no successful
+#               rehearsal for 14 days; the stack file pins a node that no longer exists
+#   2 CRITICAL  etcd has no leader or has raised an alarm; a certificate expires within 7 days
+#   3 UNKNOWN   a check was inconclusive
 
-# It starts again with an environment of its own: no proxy, DOCKER_*, ETCD*, function, alias or trace of
-# the caller has an effect. A copy with Windows line ends, or piped into bash, ends here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again as it is, and run: bash FILE'; exit 64; } #
-if [ "${CLEAN:-}" != "$$" ]; then # sh can read this
-  POSIXLY_CORRECT=1 # now no function can take the place of exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm DOCKER_CONFIG=/nonexistent \
-    DOCKER_HOST='unix:///var/run/docker.sock' \
-    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' bash -p "$0" "$@"
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
 readonly CLUSTER='acme'
-readonly -a ADDRESSES=( # HOST MODE SERVICE ADDRESS API ETCD_CLIENT ETCD_PEER DATA
+readonly -a ENDPOINTS=( # host, mode, service, address, API URL, etcd client URL, etcd peer URL, data directory
   'host-1 server control-plane_host-1 192.168.104.1 http://192.168.104.1:3000 https://192.168.104.1:2379 https://192.168.104.1:2380 /data/pgedge/control-plane'
   'host-2 server control-plane_host-2 192.168.104.2 http://192.168.104.2:3000 https://192.168.104.2:2379 https://192.168.104.2:2380 /data/pgedge/control-plane'
   'host-3 server control-plane_host-3 192.168.104.3 http://192.168.104.3:3000 https://192.168.104.3:2379 https://192.168.104.3:2380 /data/pgedge/control-plane'
 )
+readonly HOUR=3600 DAY=86400
+readonly BACKUP_MAX_AGE=$((48 * HOUR))
+readonly OK=0 WARNING=1 CRITICAL=2 UNKNOWN=3
 
-note() { found["$1"]+="$2; "; } # STATUS TEXT
-
-ask() { # URL...: a line for each, with the answer, the seconds until TLS stood (0 if it never did), and the URL
-  curl -q -s --globoff --noproxy '*' --http1.1 --connect-timeout 1 --max-time 2 --cacert certificates/ca.crt \
-    --cert certificates/etcd-user.crt --key certificates/etcd-user.key -w ' %{time_appconnect} %{url_effective}\n' "$@"
+# This runs every minute, so it avoids jq and the etcd tools: bundled ones would have to be checksummed each time.
+main() {
+  case "$*" in
+    '' | --watch-line | --metrics) ;;
+    --help)
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "$0"
+      exit
+      ;;
+    *) exit_unknown "unknown argument $*. See watch.sh --help" ;;
+  esac
+  enter_own_data_dir
+  probe_cluster
+  check_quorum
+  check_membership
+  check_storage
+  check_etcd_certificates
+  check_backup
+  check_rehearsal
+  check_node_pins 'plan-recovery/stack.yaml'
+  if [[ "$*" == '--metrics' ]]; then
+    print_metrics
+  else
+    print_status_line
+  fi
 }
 
-metric() { # NAME VALUE HELP: what is not known is left out
-  [[ -z "$2" ]] || printf '# HELP plan_%s %s\n# TYPE plan_%s gauge\nplan_%s{cluster="%s",host="%s"} %s\n' \
-    "$1" "$3" "$1" "$1" "${CLUSTER}" "${own}" "$2"
+# ---- functions
+
+# Needs only the client certificate, not a login, so it works without quorum.
+fetch_from_member() {
+  curl -q -s --globoff --noproxy '*' --http1.1 --max-time 2 --cacert certificates/ca.crt \
+    --cert certificates/etcd-user.crt --key certificates/etcd-user.key "$@"
 }
 
+# Prints healthy, no-leader, down (no TLS handshake) or unknown.
+probe_health() {
+  local url="$1" response
+  response=$(fetch_from_member -w ' %{time_appconnect}' "${url}/health?exclude=NOSPACE&exclude=CORRUPT")
+  case "${response}" in
+    '{"health":"true"'*) echo healthy ;;
+    *'"reason":"RAFT NO LEADER"'*) echo no-leader ;;
+    ' 0.000000') echo down ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.
+# Each member is probed directly, because its peers count it as active for minutes after a power cut.
+probe_cluster() {
+  local row host mode client_url peer_url state members
+  local -a peer_urls=()
+  for row in "${ENDPOINTS[@]}"; do
+    read -r host mode _ _ _ client_url peer_url _ <<<"${row}"
+    if [[ "${mode}" == 'client' || "${HEALTH["${host}"]:-}" == 'healthy' ]]; then
+      continue
+    fi
+    state=$(probe_health "${client_url}")
+    if [[ "${state}" != 'down' || -z "${HEALTH["${host}"]:-}" ]]; then
+      HEALTH["${host}"]="${state}"
+    fi
+    if [[ "${state}" == 'healthy' && (-z "${HEALTHY_URL}" || "${host}" == "${HOST}") ]]; then
+      HEALTHY_URL="${client_url}"
+      peer_urls=("${peer_url}" "${peer_urls[@]}")
+    else
+      peer_urls+=("${peer_url}")
+    fi
+  done
+  for peer_url in "${peer_urls[@]}"; do
+    if members=$(fetch_from_member "${peer_url}/members") && [[ "${members}" == '[{'*'}]' ]]; then
+      load_member_list "${members}"
+      return
+    fi
+  done
+}
+
+# Reads etcd's member list, a JSON array of flat objects, and probes the members that the inventory lacks.
+load_member_list() {
+  local list="$1" member name
+  local -a members
+  IFS='}' read -ra members <<<"${list%]}"
+  for member in "${members[@]}"; do
+    name='(unstarted)'
+    if [[ "${member}" =~ \"name\":\"([^\"]+)\" ]]; then
+      name="${BASH_REMATCH[1]}"
+    fi
+    if [[ "${member}" != *'"isLearner":true'* ]]; then
+      VOTERS+=("${name}")
+    fi
+    if [[ -z "${HEALTH["${name}"]:-}" ]]; then
+      UNKNOWN_MEMBERS+=("${name}")
+      if [[ "${member}" =~ \"clientURLs\":\[\"(https://[^\"]+)\" ]]; then
+        HEALTH["${name}"]=$(probe_health "${BASH_REMATCH[1]}")
+      fi
+    fi
+  done
+}
+
+# Prints 1 if etcd has a leader, 0 if it has none, or unknown.
+probe_has_leader() {
+  local quorum="$1" state row host mode peer_url
+  local -A states=() running=()
+  for state in "${HEALTH[@]}"; do
+    states["${state}"]='yes'
+  done
+  if [[ -n "${states[healthy]:-}" ]]; then
+    echo 1
+  elif [[ -n "${states['no-leader']:-}" ]]; then
+    echo 0
+  elif [[ -n "${states[unknown]:-}" ]] || ((${#VOTERS[@]} == 0)); then
+    echo unknown
+  else
+    # A member that restarted without a leader responds only on its peer port.
+    for row in "${ENDPOINTS[@]}"; do
+      read -r host mode _ _ _ _ peer_url _ <<<"${row}"
+      if [[ "${mode}" == 'server' ]] && fetch_from_member "${peer_url}/members" >/dev/null; then
+        running["${host}"]='yes'
+      fi
+    done
+    if ((${#running[@]} < quorum)); then echo 0; else echo unknown; fi
+  fi
+}
+
+check_quorum() {
+  local voters="${#VOTERS[@]}" quorum leader name healthy=0 tolerated
+  quorum=$((voters / 2 + 1))
+  leader=$(probe_has_leader "${quorum}")
+  if [[ "${leader}" != 'unknown' ]]; then
+    add_metric etcd_has_leader "${leader}" 'Whether etcd has a leader.'
+  fi
+  if ((voters > 0)); then
+    add_metric etcd_voters "${voters}" 'Number of voting members.'
+    add_metric etcd_voters_needed "${quorum}" 'Number of voting members required for quorum.'
+    PERFORMANCE_DATA+=" voters=${voters} needed=${quorum}"
+  fi
+  if [[ "${leader}" == 0 ]]; then
+    add_result "${CRITICAL}" 'etcd has no leader: run triage.sh'
+    return
+  elif [[ "${leader}" == 'unknown' ]] || ((voters == 0)); then
+    add_result "${UNKNOWN}" 'could not determine the state of etcd: run triage.sh'
+    return
+  fi
+  for name in "${VOTERS[@]}"; do
+    if [[ "${HEALTH["${name}"]:-}" == 'healthy' ]]; then
+      healthy=$((healthy + 1))
+    fi
+  done
+  tolerated=$((healthy > quorum ? healthy - quorum : 0))
+  add_metric etcd_losses_tolerated "${tolerated}" 'Number of further member failures that quorum would survive.'
+  PERFORMANCE_DATA+=" tolerated=${tolerated}"
+  if ((tolerated > 0)); then
+    add_result "${OK}" "${healthy} of ${voters} voters healthy"
+  else
+    add_result "${WARNING}" "${healthy} of ${voters} voters healthy, one more failure would lose quorum"
+  fi
+}
+
+check_membership() {
+  ((${#VOTERS[@]} > 0)) || return 0 # check_quorum has reported it
+  add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
+  if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
+    add_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
+  fi
+}
+
+# With an alarm, etcd keeps its leader but rejects writes.
+check_storage() {
+  local response alarm_help='Whether etcd has raised an alarm.' size quota percent
+  [[ -n "${HEALTHY_URL}" ]] || return 0 # check_quorum has reported it
+  response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
+  if [[ "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then
+    add_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"
+    add_metric etcd_alarm_active 1 "${alarm_help}"
+  elif [[ "${response}" == '{"health":"true"'* ]]; then
+    add_metric etcd_alarm_active 0 "${alarm_help}"
+  else
+    add_result "${UNKNOWN}" 'could not read the etcd alarms'
+  fi
+
+  response=$(fetch_from_member "${HEALTHY_URL}/metrics" | awk '
+    $1 == "etcd_mvcc_db_total_size_in_bytes" { size = $2 }
+    $1 == "etcd_server_quota_backend_bytes" { quota = $2 }
+    END { if (size > 0 && quota > 0) printf "%.0f %.0f", size, quota }')
+  if [[ -z "${response}" ]]; then
+    add_result "${UNKNOWN}" 'could not read the etcd quota'
+    return
+  fi
+  read -r size quota <<<"${response}"
+  percent=$((size * 100 / quota))
+  add_metric etcd_database_bytes "${size}" 'Size of the etcd database.'
+  add_metric etcd_quota_bytes "${quota}" 'Size at which etcd stops accepting writes.'
+  PERFORMANCE_DATA+=" quota_used=${percent}%"
+  if ((percent >= 80)); then
+    add_result "${WARNING}" "etcd uses ${percent}% of its quota: compact and defragment it"
+  fi
+}
+
+# Sets HOST from the etcd user in the data directory, and changes to that directory.
+enter_own_data_dir() {
+  local row host data_dir config
+  for row in "${ENDPOINTS[@]}"; do
+    read -r host _ _ _ _ _ _ data_dir <<<"${row}"
+    [[ -r "${data_dir}/generated.config.json" ]] || continue
+    read -rd '' config <"${data_dir}/generated.config.json"
+    if [[ "${config}" == *"\"host-${host}\""* ]] && cd -- "${data_dir}"; then
+      HOST="${host}"
+      return
+    fi
+  done
+  exit_unknown "cannot read a data directory of cluster ${CLUSTER}. Run this as root on one of its servers"
+}
+
+# Prints the earliest expiry of the given certificates, in epoch seconds. Fails if any is unreadable.
+get_earliest_expiry() {
+  local file not_after month day clock year expiry earliest=''
+  for file in "$@"; do
+    not_after=$(openssl x509 -noout -enddate -in "${file}" 2>/dev/null) || return
+    # Reordered as in RFC 5322, which every implementation of date accepts.
+    read -r month day clock year _ <<<"${not_after#notAfter=}"
+    expiry=$(date -u -d "${day} ${month} ${year} ${clock} +0000" +%s) || return
+    if [[ -z "${earliest}" ]] || ((expiry < earliest)); then
+      earliest="${expiry}"
+    fi
+  done
+  echo "${earliest}"
+}
+
+check_expiry() {
+  local kind="$1" metric="$2" expiry days remaining
+  shift 2
+  if ! expiry=$(get_earliest_expiry "$@"); then
+    add_result "${UNKNOWN}" "could not read an ${kind} certificate"
+    return
+  fi
+  days=$(((expiry - NOW) / DAY))
+  add_metric "${metric}_expiry_timestamp_seconds" "${expiry}" "When the first ${kind} certificate on this host expires."
+  PERFORMANCE_DATA+=" ${metric}_days=${days}"
+  if ((expiry <= NOW)); then
+    add_result "${CRITICAL}" "an ${kind} certificate has expired"
+  else
+    remaining=$(format_count "${days}" day)
+    add_result "$((days < 7 ? CRITICAL : days < 30 ? WARNING : OK))" "an ${kind} certificate expires in ${remaining}"
+  fi
+}
+
+check_etcd_certificates() {
+  check_expiry etcd certificate certificates/*.crt
+}
+
+# Prints a field of a status file that a backup or a rehearsal has written.
+get_status_field() {
+  local file="plan-recovery/$1" field="$2" key value
+  [[ -r "${file}" ]] || return
+  while read -r key value; do
+    if [[ "${key}" == "${field}" ]]; then
+      printf '%s\n' "${value}"
+      return
+    fi
+  done <"${file}"
+  return 1
+}
+
+# A timestamp in the future would look recent indefinitely, so it counts as missing.
+check_age() {
+  local subject="$1" metric="$2" timestamp="$3" max_age="$4" age elapsed
+  if [[ ! "${timestamp}" =~ ^[1-9][0-9]*$ ]]; then
+    add_result "${WARNING}" "no ${subject} found"
+    return
+  elif ((timestamp > NOW + 300)); then
+    add_result "${WARNING}" "the last ${subject} is dated in the future: check the clock"
+    return
+  fi
+  age=$((NOW - timestamp))
+  if ((age < 2 * DAY)); then
+    elapsed=$(format_count "$((age / HOUR))" hour)
+  else
+    elapsed="$((age / DAY)) days"
+  fi
+  add_metric "${metric}_timestamp_seconds" "${timestamp}" "Time of the last ${subject} on this host."
+  PERFORMANCE_DATA+=" ${metric}_age=${age}s"
+  add_result "$((age >= max_age ? WARNING : OK))" "last ${subject} ${elapsed} ago"
+}
+
+check_backup() {
+  local file candidate timestamp='' completeness
+  if file=$(get_status_field backup file); then
+    if [[ -f "${file}" ]]; then
+      timestamp=$(get_status_field backup time)
+    fi
+    completeness=$(get_status_field backup complete)
+    add_flag backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
+      'the last backup is incomplete: see plan-recovery/log'
+  else
+    # Earlier releases saved bare snapshots and no status file.
+    for candidate in plan-recovery/snapshots/*.db; do
+      if [[ "${candidate}" -nt "${file}" ]]; then
+        file="${candidate}"
+      fi
+    done
+    timestamp=$(stat -c %Y -- "${file}" 2>/dev/null)
+  fi
+  check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
+}
+
+check_rehearsal() {
+  local timestamp result
+  timestamp=$(get_status_field rehearsal time)
+  check_age rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
+  [[ -n "${timestamp}" ]] || return 0
+  result=$(get_status_field rehearsal result)
+  add_flag rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'
+  if [[ "${result}" == 'passed' ]]; then
+    PERFORMANCE_DATA+=' rehearsal_passed=1'
+  else
+    PERFORMANCE_DATA+=' rehearsal_passed=0'
+  fi
+}
+
+# Deploying a stack file that pins a replaced node stops that host's Control Plane, which can lose quorum.
+check_node_pins() {
+  local stack_file="$1" pins nodes swarm_info id fix='correct it'
+  local -a stale=()
+  [[ -f "${stack_file}" ]] || return 0 # usually only one manager has it
+  stack_file=$(realpath -s -- "${stack_file}")
+  pins=$(sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | grep -oE 'node\.id *== *[[:alnum:]-]+' | sed 's/.*[= ]//' | sort -u)
+  if ! nodes=$(timeout -k 1 3 'docker' node ls --quiet 2>/dev/null); then
+    # A worker cannot list nodes, and cannot deploy a stack either.
+    swarm_info=$(timeout -k 1 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
+    if [[ "${swarm_info}" != *'"LocalNodeState":"active"'* || "${swarm_info}" != *'"ControlAvailable":false'* ]]; then
+      add_result "${UNKNOWN}" "could not list the Swarm nodes to check ${stack_file}"
+    fi
+    return
+  fi
+  for id in ${pins}; do
+    grep -qxF -- "${id}" <<<"${nodes}" || stale+=("${id}")
+  done
+  add_metric stack_stale_nodes "${#stale[@]}" 'Number of node IDs in the stack file that are not in the Swarm.'
+  if ((${#stale[@]} > 0)); then
+    if [[ -f "${stack_file}.corrected" ]]; then fix="replace it with ${stack_file}.corrected"; fi
+    add_result "${WARNING}" "${stack_file} pins nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
+  fi
+}
+
+exit_unknown() {
+  local message="$1"
+  echo "UNKNOWN: ${message}"
+  exit "${UNKNOWN}"
+}
+
+add_result() {
+  local status="$1" message="$2"
+  MESSAGES[status]+="${message}; "
+}
+
+# A value that could not be determined is never added, so it cannot be mistaken for 0.
+add_metric() {
+  local name="plan_$1" value="$2" help="$3"
+  printf -v METRICS '%s# HELP %s %s\n# TYPE %s gauge\n%s{cluster="%s",host="%s"} %s\n' \
+    "${METRICS}" "${name}" "${help}" "${name}" "${name}" "${CLUSTER}" "${HOST}" "${value}"
+}
+
+# Adds a metric that is 1 if a value is the expected one, and otherwise 0 with a warning.
+add_flag() {
+  local metric="$1" value="$2" expected="$3" help="$4" warning="$5"
+  if [[ "${value}" == "${expected}" ]]; then
+    add_metric "${metric}" 1 "${help}"
+  else
+    add_metric "${metric}" 0 "${help}"
+    add_result "${WARNING}" "${warning}"
+  fi
+}
+
+print_metrics() {
+  add_metric watch_timestamp_seconds "${NOW}" 'When watch.sh last ran.'
+  add_metric watch_success "$((${#MESSAGES[UNKNOWN]} == 0))" 'Whether every check was conclusive.'
+  printf '%s' "${METRICS}"
+}
+
+# Prints the results, worst first, and exits with the worst status.
+print_status_line() {
+  local status worst='' summary=''
+  local -a names=(OK WARNING CRITICAL UNKNOWN)
+  for status in "${CRITICAL}" "${UNKNOWN}" "${WARNING}" "${OK}"; do
+    if [[ -n "${MESSAGES[status]}" ]]; then
+      worst="${worst:-${status}}"
+      summary+="${MESSAGES[status]}"
+    fi
+  done
+  summary="${summary//|/?}" # a pipe would start the performance data
+  echo "${names[worst]}: ${summary%; } |${PERFORMANCE_DATA}"
+  exit "${worst}"
+}
+
+format_count() {
+  local count="$1" noun="$2"
+  if ((count == 1)); then
+    echo "1 ${noun}"
+  else
+    echo "${count} ${noun}s"
+  fi
+}
+
+# Without errexit, so that one failed check does not hide the others.
 set -uo pipefail
-case "$*" in
-  '' | --watch-line | --metrics) ;;
-  --help) sed -n '2,/^$/s/^# \{0,1\}//p' -- "$0" && exit ;;
-  *) echo "UNKNOWN: unknown argument $*. See watch.sh --help" && exit 3 ;;
-esac
-printf -v now '%(%s)T' -1
-found=('' '' '' '') own='' questions=() peers=()
-
-# This machine has the data with which the Control Plane of a host logs in to etcd.
-for row in "${ADDRESSES[@]}"; do
-  read -r host mode _ _ _ client peer data <<<"${row}"
-  text=''
-  if [[ -r "${data}/generated.config.json" ]]; then read -rd '' text <"${data}/generated.config.json"; fi
-  if [[ "${text}" == *"\"host-${host}\""* ]] && cd -- "${data}"; then own="${host}"; fi
-  if [[ "${mode}" == 'client' ]]; then continue; fi
-  questions+=("${client}/health?exclude=NOSPACE&exclude=CORRUPT&host=${host}")
-  if [[ "${host}" == "${own}" ]]; then peers=("${peer}" "${peers[@]}"); else peers+=("${peer}"); fi
-done
-[[ -n "${own}" ]] || { echo "UNKNOWN: no data of ${CLUSTER} can be read here. Run this on its hosts, as root"; exit 3; }
-
-# Every voter is asked. A member would count others as active for minutes after their power was cut.
-leader='' mute='' answering=' ' members=() voters='' needed='' count=0 tolerated=''
-for peer in "${peers[@]}"; do # if the member of this host does not run, another one names the voters
-  text=$(ask "${questions[@]}" "${peer}/members") || true
-  while read -r text; do
-    case "${text}" in
-      '{"health":"true"'*) leader=1 answering+="${text##*=} " ;;
-      *'NO LEADER'*) leader="${leader:-0}" ;;
-      '[{'*) IFS='}' read -ra members <<<"${text%]*}" ;;
-      0.000000\ *) ;; # no connection
-      *) mute='yes' ;;
-    esac
-  done <<<"${text//$'\n' / }" # some answers end their line
-  questions=()
-  if ((${#members[@]} > 0)); then break; fi
-done
-for text in "${members[@]}"; do
-  if [[ "${text}" == *'"isLearner":true'* ]]; then continue; fi
-  voters=$((voters + 1)) needed=$((voters / 2 + 1)) text="${text##*\"name\":\"}"
-  if [[ "${answering}" == *" ${text%%\"*} "* ]]; then count=$((count + 1)); fi
-done
-# A member that has had no leader since its start answers only at its peer port.
-if [[ -n "${voters}" && -z "${mute}" ]]; then leader="${leader:-0}"; fi
-if [[ "${leader}" == 0 ]]; then
-  note 2 'etcd has no leader: run triage.sh'
-elif [[ -z "${leader}" || -z "${voters}" ]]; then
-  note 3 'no clear answer from etcd: run triage.sh'
-else
-  tolerated=$((count > needed ? count - needed : 0))
-  note "$((tolerated == 0))" "${count} of ${voters} voters answer, and ${needed} are needed"
-fi
-
-# The end of a certificate follows its beginning: 17 0d YYMMDDhhmmssZ, or from 2050 on 18 0f YYYYMMDDhhmmssZ. To start
-# openssl for each file would take as long as to ask all voters.
-expiry='' days='' files=(certificates/*.crt)
-text=$(sed '/^-/d' "${files[@]}" | base64 -d | grep -aoP '\x17\r\d{12}Z(\x17\r|\x18\x0f\d\d)\K\d{12}' | sort)
-read -rd '' -a ends <<<"${text}"
-if ((${#ends[@]} >= ${#files[@]})) && expiry=$(date -ud "20${ends[0]:0:6} ${ends[0]:6:4}" +%s); then
-  days=$(((expiry - now) / 86400))
-  note "$((days < 7 ? 2 : days < 30))" "the first certificate ends in ${days} d"
-else
-  note 3 'a certificate cannot be read'
-fi
-
-snapshot='' text=''
-for file in plan-recovery/snapshots/*.db; do if [[ "${file}" -nt "${text}" ]]; then text="${file}"; fi; done
-if [[ -n "${text}" ]] && snapshot=$(stat -c %Y -- "${text}"); then
-  note "$((now - snapshot > 2 * 86400))" "the newest snapshot is $(((now - snapshot) / 3600)) h old"
-else
-  note 1 'there is no snapshot'
-fi
-
-rehearsal='' passed='' text=''
-if [[ -r plan-recovery/rehearsal ]]; then read -rd '' text <plan-recovery/rehearsal; fi
-if [[ "${text}" =~ time\ ([1-9][0-9]*).result\ (passed|failed) ]]; then
-  rehearsal="${BASH_REMATCH[1]}" text="${BASH_REMATCH[2]}" passed=0
-  if [[ "${text}" == 'passed' ]]; then passed=1; fi
-  days_ago=$(((now - rehearsal) / 86400))
-  note "$((passed == 0 || days_ago >= 14))" "the last rehearsal ${text} ${days_ago} d ago"
-else
-  note 1 'there is no rehearsal'
-fi
-
-if [[ "$*" == '--metrics' ]]; then
-  metric watch_timestamp_seconds "${now}" 'When watch.sh looked.'
-  metric watch_success "$((${#found[3]} == 0))" 'Whether every question had a clear answer.'
-  metric etcd_has_leader "${leader}" 'Whether etcd has a leader.'
-  metric etcd_voters "${voters}" 'Members of etcd that vote.'
-  metric etcd_voters_needed "${needed}" 'Voters that are needed for a leader.'
-  metric etcd_losses_tolerated "${tolerated}" 'Voters that can still be lost.'
-  metric snapshot_timestamp_seconds "${snapshot}" 'When the newest snapshot on this host was saved.'
-  metric certificate_expiry_timestamp_seconds "${expiry}" 'When the first certificate of this host ends.'
-  metric rehearsal_timestamp_seconds "${rehearsal}" 'When the last rehearsal on this host ended.'
-  metric rehearsal_success "${passed}" 'Whether the last rehearsal on this host passed.'
-  exit 0
-fi
-for status in 2 3 1 0; do if [[ -n "${found[status]}" ]]; then break; fi; done
-states=(OK WARNING CRITICAL UNKNOWN) text="${found[2]}${found[3]}${found[1]}${found[0]}"
-values="${voters:+ voters=${voters} needed=${needed}}${tolerated:+ tolerated=${tolerated}}"
-values+="${snapshot:+ snapshot_age=$((now - snapshot))s}${days:+ certificate_days=${days}}"
-values+="${rehearsal:+ rehearsal_age=$((now - rehearsal))s rehearsal_passed=${passed}}"
-echo "${states[status]}: ${text%; } |${values}"
-exit "${status}"
+printf -v NOW '%(%s)T' -1
+HOST='' METRICS='' PERFORMANCE_DATA='' HEALTHY_URL=''
+declare -a MESSAGES=('' '' '' '') VOTERS=() UNKNOWN_MEMBERS=()
+declare -A HEALTH=()
+main "$@"

@@ -1,351 +1,1195 @@
 #!/usr/bin/env bash
-# if-needed/04-join-on-host-3.sh: join host-3 to the cluster as a new host (guide, phase 6)
+# if-needed/04-join-on-host-3.sh: join host-3 to the cluster as a new server (phase 6)
 #
-# For a new machine, or after if-needed/02-remove-host-3-on-host-1.sh. What its disk has is set aside and not deleted.
-# If it is not in the Swarm of host-1: --swarm-token-file FILE, or - to paste the token.
+# Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-3 (192.168.104.3), after 06-reattach-on-host-3.sh.
+# Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
-# Plan acme-host-1-f8fdf3b0bc76 of cluster acme. Run it as root on host-3 (192.168.104.3), after 06-reattach-on-host-3.sh.
-# Without --apply it only checks, and prints its page. If it is interrupted, run it again: it continues.
-# Exit status: 0 done or nothing to do, 1 failed, 3 looked and there is work, 64 usage, 69 a tool or service
-# is missing, 75 busy: run it again, 77 not root, 78 refused. The reason is in the last lines.
+# For a new machine, or a host that was removed with if-needed/02-remove-host-3-on-host-1.sh. Any old data is set aside, not deleted.
+#
+# Options:
+#   --apply   make the changes
+#   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
+#   --incident N   act only on recovery number N
+#   --verbose   also print every command; plan-recovery/log always has them
+#
+# Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
+# tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 
-# It starts again with an environment of its own: no proxy, DOCKER_*, ETCD*, function, alias or trace of
-# the caller has an effect. A copy with Windows line ends, or piped into bash, ends here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again as it is, and run: bash FILE'; exit 64; } #
-if [ "${CLEAN:-}" != "$$" ]; then # sh can read this
-  POSIXLY_CORRECT=1 # now no function can take the place of exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm DOCKER_CONFIG=/nonexistent \
-    DOCKER_HOST='unix:///var/run/docker.sock' \
-    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' bash -p "$0" "$@"
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
-readonly PLAN='acme-host-1-f8fdf3b0bc76'
-readonly DATA='/data/pgedge/control-plane'
 readonly HOST='host-3'
-readonly FIRST='01-prepare-on-host-1.sh'
-readonly START='04-start-on-host-1.sh'
+readonly ADDRESS='192.168.104.3'
+readonly MACHINE_ID=''
+readonly DATA_DIR='/data/pgedge/control-plane'
+readonly SERVICE='control-plane_host-3'
+readonly API_URL='http://192.168.104.3:3000'
+readonly UNDO_SCRIPT='undo/undo-on-host-3.sh'
 readonly NEXT='07-verify-on-host-1.sh, on host-1 (192.168.104.1)'
-readonly INSTEAD='run if-needed/02-remove-host-3-on-host-1.sh on host-1, then if-needed/04-join-on-host-3.sh here'
+readonly REJOIN_ADVICE='run on host-1: bash recover.sh --gone host-3; then on host-3: bash recover.sh'
+readonly PLAN='acme-host-1-06c4b23ddce6'
+readonly RECOVERY_HOST='host-1'
+readonly RECOVERY_API='http://192.168.104.1:3000'
+readonly RECOVERY_ETCD='https://192.168.104.1:2379'
+readonly RECOVERY_SWARM='192.168.104.1:2377'
+readonly DOCKER_SOCKET='/var/run/docker.sock'
+readonly DEADLINE_STOP='60'
+readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
+readonly DEADLINE_API='180'
+readonly DEADLINE_FRESH='90'
+readonly DEADLINE_JOIN='600'
 readonly -a API_TLS=()
-readonly OPTIONS='--swarm-token-file'
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
+readonly -A API_URL_OF=(
+  ['host-1']='http://192.168.104.1:3000'
+  ['host-2']='http://192.168.104.2:3000'
+  ['host-3']='http://192.168.104.3:3000'
+)
+readonly -A PEER_URL_OF=(
+  ['host-1']='https://192.168.104.1:2380'
+  ['host-2']='https://192.168.104.2:2380'
+  ['host-3']='https://192.168.104.3:2380'
+)
+readonly -a BUNDLED_TOOLS=()
+readonly IRREVERSIBLE=''
+readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='' ['--swarm-token-file']='FILE')
 
-# ---- page: all checks, then all commands. Only a line with `run` changes something.
+# ---- main: the preflight checks, then the steps. Every change goes through `run`.
 
-prove() {
-  has_address '192.168.104.3'
-  is_removed 'host-3' 'http://192.168.104.1:3000' 'http://192.168.104.3:3000'
+preflight() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_api_certificates
+  load_host_entries
+  select_run_to_join
+  if has_joined "${HOST}" "${API_URL}"; then
+    if ! has_marker cleared; then exit_already_done; fi
+    return # an interrupted run has only the verification left
+  fi
+  require_unregistered "${HOST}"
+  require_no_join_in_progress
+  report_own_old_cluster
+  require_renamable_data
+  require_service_as_planned
+  require_synchronized_clock
+  assess_swarm_membership manager
 }
 
-change() {
-  step '6.1a Join the Swarm of host-1, and stop the service'
-  run enter_swarm 'manager' '192.168.104.1:2377' '192.168.104.3'
-  await 120 'ready' 'host-1 in the Swarm of this machine' read_manager '192.168.104.1:2377'
-  S="plan-recovery/${PLAN}-1"
-  run place_service 'control-plane_host-3'
-  run docker service update --detach --replicas 0 --env-rm PGEDGE_ETCD_MODE --mount-rm /plan-recovery 'control-plane_host-3'
-  run end_containers 60 'control-plane_host-3'
-
-  step '6.1b Set the old membership, certificates and password aside'
-  run mkdir -p -- "${DATA}/${S}"
-  cd -- "${DATA}"
-  run set_aside etcd certificates generated.config.json
-  run mkdir -p -- "${S}/cleared" # with an etcd/ of its own again, this host can be the next recovery host
-
-  step '6.1c Start the service; 409 means that it is ready to join'
-  run docker service scale --detach 'control-plane_host-3'=1
-  await 180 '409' 'the API of host-3' read_status 'http://192.168.104.3:3000'
-
-  step '6.1d Get the join token, and 6.1e join. Stop neither host-3 nor host-1 until this script has ended'
-  run join_cluster 'http://192.168.104.3:3000' 'http://192.168.104.1:3000' 600
-
-  step '6.1f Prove that host-3 serves the cluster and votes'
-  log_in
-  export ETCDCTL_ENDPOINTS='https://192.168.104.1:2379'
-  await 90 'voter' 'host-3 in the member list' read_entry 'host-3' 'https://192.168.104.3:2380'
-  await 90 'healthy' 'host-3 in the host list' read_host 'host-3' 'http://192.168.104.1:3000'
-  say_voters 3
+apply() {
+  if ! is_registered "${HOST}"; then
+    if [[ "${SWARM_MEMBERSHIP}" != 'member' ]]; then step "6.1a Join the Swarm of ${RECOVERY_HOST}" join_swarm; fi
+    step "6.1a Pin ${SERVICE} to this node" pin_service_here
+    step "6.1a Stop ${SERVICE}" stop_service
+    step "6.1b Move any old data and credentials to ${DATA_DIR}/${RUN_DIR}/before" clear_server
+    step "6.1c Start ${SERVICE}" start_service
+    step "6.1d, 6.1e Join the cluster through ${RECOVERY_API}" join_cluster "${API_URL}"
+  fi
+  step "6.1f Verify that ${HOST} is a healthy voting member" verify_join
 }
-# ---- what the page calls
+
+# A host becomes a voter a few seconds before it gets its host entry. Stopping it then could lose quorum.
+require_no_join_in_progress() {
+  local voters
+  if ! is_data_set_aside || [[ ! -d etcd/member/wal ]]; then return; fi
+  load_credentials "${DATA_DIR}" || true # the certificates are enough
+  if ! voters=$(get_known_voters 'https://192.168.104.1:2380'); then
+    die 75 "could not tell whether ${HOST} is already a voting member" 'run this script again in a minute'
+  elif is_listed "${HOST}" "${voters}"; then
+    die 75 "${HOST} is already a voting member, and is still registering" 'run this script again in a minute'
+  fi
+}
+
+# The restored cluster has no entry for this host, so any cluster that it serves is the old one.
+report_own_old_cluster() {
+  local state
+  state=$(probe_api "${API_URL}" 2)
+  if [[ "${state}" == 'serving' ]]; then report_split_brain "${HOST}"; fi
+}
+
+log_in_to_restored_cluster() {
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  load_credentials "${DATA_DIR}"
+}
+
+clear_server() {
+  local membership
+  if has_marker cleared && log_in_to_restored_cluster; then
+    membership=$(probe_membership "${HOST}")
+    if [[ "${membership}" == 'learner' ]]; then remove_stale_learner "${HOST}"; fi
+  fi
+  if ! is_data_set_aside; then run mkdir -p -- etcd; fi # a new machine has none
+  clear_host etcd certificates generated.config.json
+}
+
+verify_join() {
+  log_in_to_restored_cluster
+  verify_rejoined_server
+  RECOVERY_ID=$(get_published_recovery_id)
+  if [[ -n "${RECOVERY_ID}" ]]; then
+    run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
+    open_gate
+  fi
+}
+
+# ---- functions
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_get /v1/hosts | jq -nce 'input.hosts | arrays' 2>/dev/null; }
+
+# Sets HOST_ENTRIES, for is_registered and get_host_field.
+load_host_entries() {
+  if ! HOST_ENTRIES=$(get_host_entries); then
+    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
+wait_for_healthy_hosts() {
+  local now
+  now=$(date +%s)
+  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
+    die 75 "timed out after ${DEADLINE_FRESH} s waiting for healthy hosts: ${LAST_STATE}" \
+      'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
+  fi
+}
+
+# Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
+# must also answer itself, or have reported since the given Unix time.
+probe_hosts() {
+  local since="$1"
+  local statuses host state updated_at reported api_state
+  statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
+  for host in "${@:2}"; do
+    read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
+    if [[ "${state}" != 'healthy' ]]; then
+      echo "${host} is ${state}"
+      return
+    fi
+    if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
+    if [[ "${api_state}" != 'serving' ]]; then
+      echo "${host} has not reported since ${updated_at}"
+      return
+    fi
+  done
+  echo healthy
+}
+
+# The Control Plane lists a host whose clock is 30 s off as unreachable.
+require_synchronized_clock() {
+  local header remote_time local_time skew
+  header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') || true
+  if [[ -z "${header}" ]]; then die 75 "${RECOVERY_API} does not answer" 'run this script again in a minute'; fi
+  remote_time=$(date -d "${header}" +%s)
+  local_time=$(date +%s)
+  skew=$((remote_time - local_time))
+  if ((${skew#-} > 15)); then
+    die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
+      'synchronize them, then run this script again'
+  fi
+}
+
+require_api_certificates() {
+  local argument
+  for argument in "${API_TLS[@]}"; do
+    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
+      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
+    fi
+  done
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+get_existing_parent() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+# Data is set aside by renaming, which is atomic only within one writable file system.
+require_renamable_data() {
+  local path obstacles
+  local -a renamed=(etcd certificates generated.config.json)
+  obstacles=$(
+    find "${renamed[@]}" -type l 2>/dev/null || true
+    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
+    get_obstructing_mounts
+  )
+  if [[ -n "${obstacles}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+      'replace it with a real directory or file holding the same data'
+  fi
+  for path in . "${renamed[@]}"; do
+    if [[ -e "${path}" && ! -w "${path}" ]]; then
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+    fi
+  done
+}
+
+# Databases and backups may have disks of their own.
+get_obstructing_mounts() {
+  local escaped mount_point
+  while read -r _ _ _ _ escaped _; do
+    printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
+    case "${mount_point#"${PWD}/"}" in
+      etcd | etcd/* | certificates | certificates/* | generated.config.json | plan-recovery)
+        printf '%s\n' "${mount_point#"${PWD}/"}"
+        ;;
+      *) ;;
+    esac
+  done </proc/self/mountinfo
+}
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  sync -- "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  sync -- "${path%/*}"
+}
+
+# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    run mv -T -- "${name}" "${target}/${name}"
+  done
+}
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Prints the lines of get_members that belong to a server.
+get_members_of() {
+  local host="$1"
+  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+    '$4 == name "" || index("," $2 ",", "," url ",")'
+}
+
+# Prints voter, learner, absent or unknown.
+probe_membership() {
+  local host="$1"
+  local entry role
+  if entry=$(get_members_of "${host}" 2>/dev/null); then
+    read -r _ _ role _ <<<"${entry}"
+    echo "${role:-absent}"
+  else
+    echo unknown
+  fi
+}
+
+# Removes what a failed join has left in the member list, because it blocks every later join.
+remove_stale_learner() {
+  local host="$1"
+  local ids id
+  ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
+  for id in ${ids}; do run etcdctl member remove "${id}"; done
+}
+
+report_fault_tolerance() {
+  local count
+  count=$(get_voters | wc -l)
+  info "${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  if ((count == 2)); then
+    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
+  fi
+}
+
+# Sets RUN_DIR on a host that cannot log in to ask which recovery this is: an unfinished attempt, or a new one.
+select_run_to_join() {
+  select_latest_run
+  require_no_partial_rollback
+  if is_abandoned || compgen -G "${RUN_DIR}/*.done" >/dev/null; then select_next_run; fi
+}
+
+# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
+has_joined() {
+  local host="$1" api_url="$2"
+  local state api_state
+  state=$(get_host_field "${host}" .status.state)
+  if [[ "${state}" != 'healthy' ]]; then return 1; fi
+  api_state=$(probe_api "${api_url}")
+  [[ "${api_state}" == 'serving' ]]
+}
+
+require_unregistered() {
+  local host="$1"
+  if is_registered "${host}"; then
+    die 78 "the cluster still has a host entry for ${host}" \
+      "if ${host} has its data, run bash recover.sh there. If it is a new machine, ${REJOIN_ADVICE}"
+  fi
+}
+
+clear_host() {
+  begin_own_run
+  record_machine_id
+  set_marker cleared
+  set_aside "$@"
+}
+
+# The join token is passed on unchanged, because its format differs between releases.
+join_cluster() {
+  local api_url="$1"
+  local http_status
+  wait_for "${DEADLINE_API}" "the API at ${api_url}" uninitialized probe_api "${api_url}"
+  if ! api_get /v1/cluster/join-token >"${SCRATCH}/join-token"; then
+    die 75 "${RECOVERY_API} returned no join token" 'run this script again in a minute'
+  fi
+  run api_request "${DEADLINE_JOIN}" -S -w '\n%{http_code}' -H 'Content-Type: application/json' \
+    --data-binary "@${SCRATCH}/join-token" "${api_url}/v1/cluster/join" || true
+  http_status=$(tail -n 1 -- "${SCRATCH}/output")
+  if [[ "${http_status}" != 204 ]]; then
+    die 75 "the join failed: $(<"${SCRATCH}/output")" \
+      "make sure that every voting member is up, and run this script again. If a member or peer URL already exists, ${REJOIN_ADVICE}"
+  fi
+}
+
+verify_rejoined_server() {
+  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" voter probe_membership "${HOST}"
+  wait_for_healthy_hosts "${HOST}"
+  report_fault_tolerance
+}
+
+report_split_brain() {
+  local host="$1"
+  warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
+  info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
+}
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+record_machine_id() {
+  if [[ -n "${MACHINE_ID}" ]]; then run write_file plan-recovery/machine-id </etc/machine-id; fi
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+# Prints the IP addresses of a host name or address.
+get_ip_addresses() {
+  local address="$1"
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+    printf '%s\n' "${address}"
+  else
+    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+  fi
+}
 
 has_address() {
-  local text='' address
-  for address in $(getent ahosts "$1" | cut -d ' ' -f 1 | sort -u); do
-    text+=$(ip -o route get "${address}" 2>/dev/null) || true
+  local address="$1"
+  local ip_address route
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
   done
-  [[ "${text}" == *'local '* ]] || stop "this machine does not have the address $1 of ${HOST}" \
-    "run this script on ${HOST}; if its address has changed, ip address add $1/PREFIX dev INTERFACE"
+  return 1
 }
 
-# log_in: from here on etcdctl has the certificate, the user and the password of this host.
-log_in() {
-  ETCDCTL_USER=$(jq -er '"\(.etcd_username):\(.etcd_password // error("it has no password"))"' \
-    generated.config.json 2>"${words}") || stop "generated.config.json: $(<"${words}")" \
-    'restore it from a backup of this host'
-  export ETCDCTL_USER ETCDCTL_CACERT=certificates/ca.crt \
-    ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
+# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+http_request() {
+  local seconds="$1"
+  with_timeout "$((seconds + 3))" \
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
-read_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=$1"; }
-
-# end_containers SECONDS SERVICE: without quorum the Control Plane does not end on TERM. One may end meanwhile.
-end_containers() {
-  local id
-  for id in $(read_containers "$2"); do timeout -k 3 30 docker kill "${id}" || true; done
-  await "$1" '' "container of $2" read_containers "$2"
-}
-
-read_leader() { if timeout -k 3 30 docker node ls >/dev/null 2>&1; then echo leader; else echo none; fi; }
-
-read_voters() { etcdctl member list | awk -F ', *' '$2 == "started" && $NF == "false" { print $3 }' | sort; }
-
-read_managers() { docker info --format '{{range .Swarm.RemoteManagers}}{{println .Addr}}{{end}}'; }
-
-# place_service SERVICE [ADDRESS]: a new machine, or a new Swarm, has a node id that the service does not know.
-# It is that of this machine, or of the node with the address. The node of before is gone.
-place_service() {
-  local node text line
-  local -a change=()
-  node=$(docker info --format '{{.Swarm.NodeID}}')
-  if (($# > 1)); then
-    text=$(docker node ls --quiet)
-    # shellcheck disable=SC2086  # one word for each node
-    text=$(docker node inspect --format '{{.Status.Addr}} {{.Status.State}} {{.ID}}' ${text})
-    node=$(sed -n "s/^$2 ready //p" <<<"${text}")
-    [[ -n "${node}" ]] || stop "no ready node of this Swarm has the address $2" 'docker node ls' 75
-  fi
-  text=$(docker service inspect --format '{{range .Spec.TaskTemplate.Placement.Constraints}}{{println .}}{{end}}' "$1")
-  [[ "${text// /}" != *"node.id==${node}"* ]] || return 0
-  while IFS= read -r line; do
-    [[ "${line// /}" != 'node.id=='* ]] || change+=(--constraint-rm "${line}")
-  done <<<"${text}"
-  docker service update --detach "${change[@]}" --constraint-add "node.id==${node}" "$1"
-  text=$(sed -n 's/^ *node.id *== *//p' <<<"${text}")
-  timeout 30 docker node demote "${text}" || true
-  timeout 30 docker node rm --force "${text}" || true
-}
-
-# compare_swarm REMOTE: same | another | none, by the certificates of both machines, and by the managers known here.
-compare_swarm() {
-  local root own there
-  root=$(docker info --format '{{.DockerRootDir}}')
-  own=$(read_swarm_id <"${root}/swarm/certificates/swarm-node.crt") || true
-  there=$(timeout 10 openssl s_client -connect "$1" </dev/null 2>/dev/null | read_swarm_id) || true
-  [[ -n "${there}" ]] || stop "no Swarm manager answers at $1" 'run this script again in a minute' 75
-  if [[ -z "${own}" ]]; then
-    echo none
-  elif [[ "${own}" == "${there}" ]] && read_managers | grep -xF "$1" >/dev/null; then
-    echo same
-  else
-    echo another
-  fi
-}
-
-# enter_swarm ROLE REMOTE ADDRESS [SERVICE]: unless both machines are in one Swarm. The join token is a password, and
-# Docker's client takes it as an argument only, so its socket is asked.
-enter_swarm() {
-  local word text
-  word=$(compare_swarm "$2")
-  if [[ "${word}" != 'same' ]]; then
-    text=$(cat -- "${option[--swarm-token-file]/#-//dev/stdin}" 2>/dev/null) || true
-    [[ "${text}" == SWMTKN-* ]] || stop "the join token of the Swarm at $2 is needed" \
-      "there: docker swarm join-token -q $1; here: --swarm-token-file FILE, or - to paste it" 64
-    [[ "${word}" == 'none' ]] || docker swarm leave --force
-    text=$(jq -Rn --arg own "$3" --arg remote "$2" '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own,
-      RemoteAddrs: [$remote], JoinToken: input}' <<<"${text}" | curl -q -sS --max-time 120 --data-binary @- \
-      --unix-socket "${DOCKER_HOST#unix://}" -H 'Content-Type: application/json' http://docker/swarm/join)
-    [[ -z "${text}" ]] || stop "the Swarm at $2 refuses this machine: ${text}" 'check the token, and ports 2377 and 7946'
-  fi
-  if (($# > 3)); then
-    await 60 'leader' 'the Swarm of this machine' read_leader
-    place_service "$4"
-  fi
-}
-
-read_swarm_id() { openssl x509 -noout -subject -nameopt multiline 2>/dev/null | sed -n 's/^ *organizationName *= *//p'; }
-
-# read_manager ADDRESS: ready, in the Swarm that has this manager. Old managers may have a leader of their own, and for
-# them it is down.
-read_manager() {
-  local nodes
-  nodes=$(timeout 20 docker node ls --quiet 2>/dev/null) || return 0
-  # shellcheck disable=SC2086  # one word for each node
-  timeout 20 docker node inspect ${nodes} --format '{{with .ManagerStatus}}{{.Addr}}{{end}} {{.Status.State}}' \
-    | awk -v manager="$1" '$1 == manager { print $2 }'
-}
-
-# read_entry HOST PEER_URL: voter | absent | the id of its unstarted or learner entry.
-read_entry() {
-  etcdctl member list | awk -F ', *' -v host="$1" -v url="$2" '
-    $3 == host || $4 == url { word = ($2 == "started" && $NF == "false") ? "voter" : $1 }
-    END { gsub(/ /, "", word); print (word == "" ? "absent" : word) }'
-}
-
-say_voters() { # SERVERS: what the number of voters means
-  local voters
-  voters=$(read_voters | wc -l)
-  say "${voters} of $1 server hosts vote, and the loss of $(((voters - 1) / 2)) is tolerated"
-  ((voters != 2)) || say 'TWO VOTERS: if either stops, both stop. Bring the next one back at once'
-}
-
-# is_removed HOST API: the cluster answers and has no record of the host, so that it can join.
-is_removed() {
-  local text own
-  text=$(ask "$2/v1/hosts" | jq -r '.hosts[].id')
-  [[ -n "${text}" ]] || stop "$2 does not serve a cluster" "run ${FIRST} to ${START} first" 75
-  if [[ $'\n'"${text}"$'\n' == *$'\n'"$1"$'\n'* ]]; then
-    own=$(read_status "$3")
-    [[ "${own}" != 200 ]] || done_already
-    stop "the cluster still has a record of $1" "${INSTEAD}"
-  fi
-}
-
-# join_cluster API FROM SECONDS: the join token of FROM is passed on unchanged, in memory.
-join_cluster() {
-  local answer
-  ask "$2/v1/cluster/join-token" >"${words}.token"
-  answer=$(curl -q -sS --globoff --noproxy '*' --max-time "$3" "${API_TLS[@]}" -w ' status %{http_code}' \
-    -H 'Content-Type: application/json' --data-binary "@${words}.token" "$1/v1/cluster/join" 2>&1) || true
-  [[ "${answer}" == *'status 204' ]] || stop "$1 could not join: ${answer}" \
-    'run this script again; if it says that an entry already exists, run the removal again first'
-}
-
-# set_aside NAME...: out of the data directory, into the folder of this recovery.
-set_aside() {
-  local name place
-  mkdir -p -- "${S}/before"
-  for name in "$@"; do
-    [[ -e "${name}" ]] || continue
-    place="${S}/before"
-    [[ ! -e "${place}/${name}" ]] || place="${S}/half-joined-$(date +%s)"
-    mkdir -p -- "${place}"
-    mv -T -- "${name}" "${place}/${name}"
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
   done
 }
 
-read_status() { ask -o /dev/null -w '%{http_code}' "$1/v1/hosts"; }
-
-# read_host HOST API [SINCE]: its state, from a status written after SINCE.
-read_host() {
-  ask "$2/v1/hosts" | jq -r --arg id "$1" --arg since "${3:-}" '.hosts[] | select(.id == $id).status
-    | if .updated_at[:19] > $since then .state else "not written since its start" end'
-}
-
-# ---- frame: the same in every script
-
-say() { # to the terminal and, once all checks have passed, to plan-recovery/log
-  printf '%(%T)T  %s\n' -1 "$1" >&3 || true # a reader that ends, such as less, stops nothing
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "$1" >>"${log}" || true
-} 2>/dev/null
-step() { say "== $1"; }
-run() { # COMMAND...: makes a change. Nothing else does.
-  local shown
-  printf -v shown '%q ' "$@"
-  say "run: ${shown}"
-  "$@" >"${words}" 2>&1
-}
-stop() { # WHAT REMEDY [STATUS]
-  say "STOP: $1"
-  say "  do: $2"
-  exit "${3:-78}"
-}
-failed() { # STATUS COMMAND: a command has failed. What ended with 64 to 78 has said why.
-  if (($1 < 64 || $1 > 78)); then
-    say "FAILED: ${2%%$'\n'*}"
-    tail -n 20 -- "${words}" >&3 2>/dev/null || true
-    say '  do: fix the cause shown above, then run this script again; it continues'
-    exit 70
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
   fi
-  exit "$1"
+  OPTIONS["${flag}"]="${value}"
 }
-ended() { # STATUS: leaves no process and no secret
-  [[ -z "${etcd}" ]] || kill -KILL "${etcd}" || true
-  rm -rf -- "${words}"*
-  printf '%(%F %T%z)T  %s  exit status %s\n' -1 "${SELF##*/}" "$(($1 == 70 ? 1 : $1))" >>"${log}"
-  exit "$(($1 == 70 ? 1 : $1))"
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
 } 2>/dev/null
-done_already() {
-  say "Done already. Next: ${NEXT}"
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+set_marker() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run sync -- "${RUN_DIR}"
+}
+
+is_abandoned() { has_marker undone || has_marker superseded; }
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
   exit 0
 }
-# await SECONDS WORDS WHAT PROBE...: repeats PROBE until it prints one of WORDS (yes|ended).
-await() {
-  local seen i
-  for ((i = 0; i < $1; i++)); do
-    seen=$("${@:4}") || seen='no answer'
-    if [[ "${seen}" =~ ^($2)$ ]]; then return; fi
-    ((i % 10)) || say "Waiting for $3 (${i} s of $1 s): ${seen:-nothing}"
-    if ((i < 5)); then sleep 0.2; else sleep 1; fi # most come at once
+
+# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+select_latest_run() {
+  local directory latest=1
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
   done
-  stop "Timed out after $1 s waiting for $3: ${seen:-nothing}, not ${2:-nothing}" \
-    'run this script again to go on waiting' 75
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# For a minute after it has lost managers, a Swarm answers late, or with an error. A probe of await asks
-# once, with timeout.
-docker() {
-  local try
-  for try in {1..8}; do
-    if timeout -k 3 30 docker "$@" 2>"${words}.docker"; then return; fi
-    if grep -qiE 'no such|not found' -- "${words}.docker"; then break; fi
-    say "Docker does not answer: docker $1 ${2:-}, try ${try} of 8"
-    sleep 4
+select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
+
+require_no_partial_rollback() {
+  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
+    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
+  fi
+}
+
+# Begins a recovery under a new ID, unless it has begun. PLAN-N alone can repeat on a rebuilt machine.
+begin_own_run() {
+  local suffix
+  if has_marker id; then
+    RECOVERY_ID=$(<"${RUN_DIR}/id")
+  else
+    suffix=$(openssl rand -hex 6)
+    RECOVERY_ID="${RUN_DIR##*/}.${suffix}"
+  fi
+  begin_run
+}
+
+is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
+
+# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
+begin_run() {
+  local directory suffix
+  if is_current_run; then return; fi
+  if has_marker id; then
+    suffix=$(openssl rand -hex 4)
+    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+  fi
+  for directory in plan-recovery/*; do
+    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
+      run touch -- "${directory}/superseded"
+    fi
   done
-  try=$(tail -n 1 -- "${words}.docker")
-  stop "docker $1 ${2:-}: ${try}" 'see docker info, then run this again; if Docker hangs, systemctl restart docker' 75
+  run mkdir -p -- "${RUN_DIR}"
+  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
-ask() { # CURL_OPTION... URL: the body, or nothing
-  timeout -k 3 8 curl -q -s --globoff --noproxy '*' --connect-timeout 2 --max-time 5 "${API_TLS[@]}" "$@" || true
+
+open_gate() {
+  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
+  run sync -- plan-recovery/joined
 }
-etcdctl() { timeout -k 3 60 etcdctl --dial-timeout 30s --command-timeout 30s "$@"; } # a busy host logs in slowly
+
+get_published_recovery_id() { etcdctl get --print-value-only plan-recovery; }
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then
+    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  fi
+}
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
+# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now reported=''
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+load_docker_info() { DOCKER_INFO=$(docker info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+    id=$(docker ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# Prints nothing unless the service is held.
+get_saved_restart_delay() {
+  local service="$1"
+  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
+}
+
+# Updates a service with the given options, and removes its hold if it has one.
+release_service() {
+  local service="$1"
+  local saved_delay saved_mode
+  local -a changes=("${@:2}")
+  saved_delay=$(get_saved_restart_delay "${service}")
+  if [[ -n "${saved_delay}" ]]; then
+    changes+=(--mount-rm /plan-recovery --label-rm plan.recovery.env)
+    if [[ "${saved_delay}" == *[0-9]*s ]]; then changes+=(--restart-delay "${saved_delay}"); fi
+    saved_mode=$(get_service_spec "${service}" '.Labels["plan.recovery.mode"]')
+    if [[ -n "${saved_mode}" ]]; then
+      changes+=(--env-add "PGEDGE_ETCD_MODE=${saved_mode}" --label-rm plan.recovery.mode)
+    else
+      changes+=(--env-rm PGEDGE_ETCD_MODE)
+    fi
+  fi
+  run docker service update "${changes[@]}" --detach "${service}"
+}
+
+# Finds out whether this machine is in the recovery host's Swarm, and sets SWARM_MEMBERSHIP to member, foreign or
+# none. If it has to join, this also reads the join token for the given role.
+assess_swarm_membership() {
+  local role="$1"
+  poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
+    probe_swarm_membership || true
+  read -r SWARM_MEMBERSHIP SWARM_NODE <<<"${LAST_STATE}"
+  debug "Swarm membership: ${SWARM_MEMBERSHIP} ${SWARM_NODE}"
+  case "${SWARM_MEMBERSHIP}" in
+    member) ;;
+    foreign | none) require_swarm_token "${role}" ;;
+    locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    *)
+      die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${SWARM_MEMBERSHIP}" \
+        'systemctl restart docker, wait a minute, then run this script again. If that does not help: docker swarm leave --force'
+      ;;
+  esac
+}
+
+# Compares node IDs rather than addresses, because the Swarm may use another network than etcd. Only the certificates
+# can prove that it is another Swarm: while Docker reconnects, its list of managers is incomplete.
+probe_swarm_membership() {
+  local node_state manager known_managers
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  manager=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
+  known_managers=$(get_docker_info '.Swarm.RemoteManagers[]?.NodeID')
+  if [[ "${node_state}" == 'inactive' ]]; then
+    echo none
+  elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
+    get_docker_info '"member \(.Swarm.NodeID)"'
+  elif has_foreign_swarm_certificate; then
+    echo foreign
+  else
+    echo "${node_state:-unknown}"
+  fi
+}
+
+has_foreign_swarm_certificate() {
+  local docker_root own_id remote_id
+  docker_root=$(get_docker_info .DockerRootDir)
+  own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
+  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_SWARM}" </dev/null | get_swarm_id) || true
+  [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
+} 2>/dev/null
+
+get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
+
+# Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
+# Given Docker's whole join command, it also takes SWARM_MANAGER from it: the Swarm may use another network than etcd.
+require_swarm_token() {
+  local role="$1"
+  local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
+  SWARM_TOKEN=''
+  if is_dry_run && [[ "${file:--}" == '-' || -p "${file}" ]]; then
+    info "You will need the Swarm's join token. To get it, ${how}"
+    return
+  elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
+    info "Paste the line with the Swarm's join token (${how}):"
+    read -rs SWARM_TOKEN || true
+  elif [[ -r "${file}" ]]; then
+    SWARM_TOKEN=$(<"${file}")
+  fi
+  if [[ ! "${SWARM_TOKEN}" =~ (SWMTKN-[A-Za-z0-9-]+)(\ +([^[:space:]]+:[0-9]+))? ]]; then
+    die 64 "the Swarm's join token is required${file:+, and ${file} does not contain one}" \
+      "${how}; then add --swarm-token-file FILE here, or - to paste it"
+  fi
+  SWARM_TOKEN="${BASH_REMATCH[1]}"
+  SWARM_MANAGER="${BASH_REMATCH[3]:-${RECOVERY_SWARM}}"
+}
+
+# This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
+join_swarm() {
+  local address='' # Docker then advertises the address from which it reaches the manager
+  if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then address=$(get_advertise_address); fi
+  jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
+    '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
+    <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker swarm leave --force; fi
+  run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
+    --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
+  if [[ -s "${SCRATCH}/output" ]]; then
+    die 78 "could not join the Swarm at ${SWARM_MANAGER}: $(<"${SCRATCH}/output")" \
+      'check the token and ports 2377 and 7946, or run docker swarm join yourself; then run this script again'
+  fi
+}
+
+pin_service_here() {
+  local node
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  pin_service "${SERVICE}" "${node}"
+}
+
+# Old managers may have elected a leader of their own. In their Swarm, the recovery host is down.
+probe_recovery_node() {
+  local node
+  node=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
+  docker_once node inspect "${node}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+} 2>/dev/null
+
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Pins a service to the node of a replacement machine, and drops the node that it replaces.
+pin_service() {
+  local service="$1" node="$2"
+  local old_node constraints constraint
+  local -a changes=()
+  old_node=$(get_pinned_node "${service}")
+  if [[ "${old_node}" == "${node}" ]]; then return; fi
+  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
+  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
+    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
+      changes+=(--constraint-rm "${constraint}")
+    fi
+  done <<<"${constraints}"
+  run docker service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
+  if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
+    run docker_once node demote "${old_node}" || true
+    run docker_once node rm --force "${old_node}" || true
+  fi
+}
+
+# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
+# address from which it reaches a server.
+get_advertise_address() {
+  local address ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    for ip_address in $(get_ip_addresses "${address}" || true); do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Requires the inventory's data directory and API port: on other ports, a healthy cluster looks like a lost one.
+require_service_as_planned() {
+  local container sources port
+  local fix='correct the inventory, and compile again'
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then return; fi
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if ! has_data_dir_among "${sources}"; then
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"
+  fi
+  port=$(jq -r '.Config.Env[] | capture("^PGEDGE_HTTP__PORT=(?<port>.*)").port' <<<"${container}")
+  if [[ -n "${port}" && "${port}" != "${API_URL##*:}" ]]; then
+    die 78 "${SERVICE} serves its API on port ${port}, not ${API_URL##*:}" "${fix}"
+  fi
+}
+
+has_data_dir_among() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}")
+  while IFS= read -r source; do
+    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
+stop_service() {
+  run docker service scale --detach "${SERVICE}=0"
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
+  kill_containers
+}
+
+# While Swarm replaces a task, it can miss that the service was scaled down, and would start the task 5 s later.
+cancel_tasks() {
+  local tasks
+  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
+  if [[ -z "${tasks}" ]]; then
+    echo stopped
+  else
+    run docker_once service scale --detach "${SERVICE}=0"
+    echo scheduled
+  fi
+}
+
+# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+kill_containers() {
+  local containers id
+  containers=$(get_containers)
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
+}
+
+# An earlier recovery may have left a hold on it.
+start_service() { release_service "${SERVICE}" --replicas 1; }
+
+# ---- runtime: the same in every script
+
+# Announces a step and calls its function. A dry run only lists it.
+step() {
+  local title="$1"
+  shift
+  log "== ${title}"
+  if is_dry_run; then
+    print_line "  ${title}"
+  else
+    print_line "${title}"
+    "$@"
+  fi
+}
+
+# Logs and runs a command that changes something. Its output is shown only if it fails.
+run() {
+  local running_command # read by report_failure
+  printf -v running_command '%q ' "$@"
+  debug "run: ${running_command% }"
+  "$@" >"${SCRATCH}/output" 2>&1
+}
+
+is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
+
+# Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
+report_failure() {
+  local status="$1" line="$2"
+  local failed_command="${running_command:-}" output
+  if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if [[ -n "${failed_command}" ]]; then
+    output=$(tail -n 20 -- "${SCRATCH}/output")
+    if [[ -n "${output}" ]]; then info "${output}"; fi
+  elif [[ -n "${etcd_request:-}" ]]; then
+    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
+  else
+    failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
+  fi
+  die 1 "command failed with status ${status}: ${failed_command% }" \
+    "correct the cause, then run this script again: bash ${COMMAND_LINE}"
+}
+
+report_interrupt() {
+  local status="$1"
+  info "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  exit "${status}"
+}
+
+# Leaves no process and no secret behind, however the script exits.
+clean_up() {
+  local status="$1"
+  local hook pid
+  trap - ERR
+  set +e
+  if ((status == 70)); then status=1; fi # see `die`
+  for pid in $(jobs -p); do kill "${pid}"; done
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  log "exit status ${status}"
+  rm -rf -- "${SCRATCH:?}"
+  exit "${status}"
+} 2>/dev/null
+
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
+# outlives a killed script keeps the next run out.
+enter_data_dir() {
+  local directory
+  directory=$(get_existing_parent "${DATA_DIR}")
+  exec {LOCK_FD}<"${directory}"
+  if ! flock --timeout 10 "${LOCK_FD}"; then
+    die 75 'another recovery script, or a tool that it started, is running on this machine' \
+      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+  fi
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    mkdir -- "${directory}"
+  fi
+  cd -P -- "${directory}"
+}
+
+# Nothing is written to disk until the preflight checks have passed.
+start_log() {
+  local given_options="$1"
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -p -- "${DATA_DIR}"
+    enter_data_dir
+  fi
+  mkdir -p -- plan-recovery
+  LOG_FILE="${DATA_DIR}/plan-recovery/log"
+  log "All checks passed: ${given_options}"
+  cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
+}
 
 main() {
-  local place="${DATA}" given="$*"
-  exec 3>&1
-  trap 'failed "$?" "${BASH_COMMAND}"' ERR
-  trap 'ended "$?"' EXIT
-  trap '' HUP PIPE # a terminal that is closed stops nothing
-  while (($# > 0)); do
-    [[ " --help --apply --incident ${OPTIONS} " == *" $1 "* ]] || stop "there is no option $1" 'see --help' 64
-    case "$1" in
-      --help) sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}" && exit 0 ;;
-      --apply) apply='apply' ;;
-      --drop* | --remove) option["$1"]='yes' ;;
-      *)
-        [[ -n "${2:-}" ]] || stop "$1 needs a value" 'see --help' 64
-        [[ "$1 $2" =~ ^(--(swarm|connect).*|--incident\ [1-9][0-9]*|--(fenced|also|release)\ [A-Za-z0-9._,-]+)$ ]] \
-          || stop "$1 cannot be $2" 'see --help' 64
-        option["$1"]+="${option["$1"]:+,}$2"
-        shift
-        ;;
-    esac
-    shift
-  done
-  ((EUID == 0)) || stop 'not root' "sudo bash ${SELF}" 77
-  until [[ -d "${place}" ]]; do place="${place%/*}" place="${place:-/}"; done # a new machine has none yet
-  cd -- "${place}"
-  # Children inherit the lock, so a tool that outlives a killed script keeps the next run out.
-  exec {lock}<.
-  flock --timeout 10 "${lock}" || stop 'another recovery script runs here' "fuser -v ${place} shows it" 75
-  say "${SELF##*/} on ${HOSTNAME}: ${apply:-look}"
-  prove
-  if [[ -z "${apply}" ]]; then
-    say 'All checks passed. With --apply it runs:'
-    sed -n '/^change() {/,/^}/p' -- "${SELF}" >&3
+  parse_options "$@"
+  printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
+  COMMAND_LINE="${COMMAND_LINE# }"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
+
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
+  LOG_FILE="${SCRATCH}/log"
+  trap 'clean_up "$?"' EXIT
+  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_interrupt 130' INT
+  trap 'report_interrupt 143' TERM
+  trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
+
+  if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_commands flock
+  enter_data_dir
+  use_bundled_tools
+  preflight
+
+  if is_dry_run; then
+    info 'Preflight checks passed. With --apply, this script will:'
+    apply
+    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
     exit 3
   fi
-  mkdir -p -- "${DATA}/plan-recovery"
-  log="${DATA}/plan-recovery/log"
-  say "All checks passed: ${given}"
-  change
-  [[ -z "${S}" ]] || run touch -- "${S}/${SELF##*/}.done"
-  say "Done. Next: ${NEXT}"
+  start_log "$*"
+  apply
+  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
+  info "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail
-shopt -s inherit_errexit || exit 69 # bash 4.4
+shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
+exec 3>&1
 SELF=$(realpath -- "$0")
-# shellcheck disable=SC2034  # not every script uses all of them
-apply='' etcd='' members='' S='' log='/dev/null' words="/dev/shm/plan.$$" # what the last command said, in memory
-declare -A option=([--fenced]='')
+RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
+EXIT_HOOKS=()         # functions that are called with the exit status
+declare -A OPTIONS=() # the command line, by flag
 main "$@"

@@ -1,268 +1,704 @@
 #!/usr/bin/env bash
-# undo/undo-on-host-2.sh: put host-2 back as it was before this recovery
+# undo/undo-on-host-2.sh: roll back the latest recovery on host-2
 #
-# For a host that was cleared and has not come back. What was made since is kept in plan-recovery/.
-# The service stays at 0: two clusters with the same databases would be worse than none.
+# Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-2 (192.168.104.2).
+# Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
-# Plan acme-host-1-f8fdf3b0bc76 of cluster acme. Run it as root on host-2 (192.168.104.2).
-# Without --apply it only checks, and prints its page. If it is interrupted, run it again: it continues.
-# Exit status: 0 done or nothing to do, 1 failed, 3 looked and there is work, 64 usage, 69 a tool or service
-# is missing, 75 busy: run it again, 77 not root, 78 refused. The reason is in the last lines.
+# Puts the original data back, and keeps what it replaces in plan-recovery/. The Control Plane stays stopped, because
+# starting the old cluster next to the restored one would cause split brain.
+#
+# Options:
+#   --apply   make the changes
+#   --drop-writes-since-restore   confirm that data which has been in use since the restore may be replaced
+#   --incident N   act only on recovery number N
+#   --verbose   also print every command; plan-recovery/log always has them
+#
+# Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
+# tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 
-# It starts again with an environment of its own: no proxy, DOCKER_*, ETCD*, function, alias or trace of
-# the caller has an effect. A copy with Windows line ends, or piped into bash, ends here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again as it is, and run: bash FILE'; exit 64; } #
-if [ "${CLEAN:-}" != "$$" ]; then # sh can read this
-  POSIXLY_CORRECT=1 # now no function can take the place of exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm DOCKER_CONFIG=/nonexistent \
-    DOCKER_HOST='unix:///var/run/docker.sock' \
-    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' bash -p "$0" "$@"
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
-readonly PLAN='acme-host-1-f8fdf3b0bc76'
-readonly DATA='/data/pgedge/control-plane'
 readonly HOST='host-2'
-readonly NEXT='the service stays at 0. Start it only with every other host of the old cluster, or begin again'
-readonly -a OWN=(
-  'host-2 http://192.168.104.2:3000 https://192.168.104.2:2379 https://192.168.104.2:2380'
-)
-readonly -a OTHERS=(
-  'host-1 http://192.168.104.1:3000 https://192.168.104.1:2379 https://192.168.104.1:2380'
-  'host-3 http://192.168.104.3:3000 https://192.168.104.3:2379 https://192.168.104.3:2380'
-)
-readonly -a API_TLS=()
-readonly OPTIONS='--drop-writes-since-restore'
+readonly ADDRESS='192.168.104.2'
+readonly MACHINE_ID=''
+readonly DATA_DIR='/data/pgedge/control-plane'
+readonly SERVICE='control-plane_host-2'
+readonly PEER_URL='https://192.168.104.2:2380'
+readonly NEXT='start the old cluster, or start a new recovery with bash recover.sh'
+readonly PLAN='acme-host-1-06c4b23ddce6'
+readonly DEADLINE_STOP='60'
+readonly DEADLINE_SWARM='120'
+readonly -a BUNDLED_TOOLS=()
+readonly IRREVERSIBLE=''
+readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='' ['--drop-writes-since-restore']='')
 
-# ---- page: all checks, then all commands. Only a line with `run` changes something.
+# ---- main: the preflight checks, then the steps. Every change goes through `run`.
 
-prove() {
-  has_address '192.168.104.2'
-  begin_undo
-  votes_alone
+preflight() {
+  require_this_machine
+  select_run_to_undo
+  require_renamable_data
+  if has_marker before; then
+    if has_live_data; then require_not_voting; fi
+    if has_live_data; then require_consent_to_drop_writes; fi
+    require_stoppable_service
+  fi
 }
 
-change() {
-  step '2.2 Stop host-2'
-  run end_service 60 'control-plane_host-2'
-
-  step '2.2 Put back what was set aside'
-  run put_back etcd certificates generated.config.json
-  run end_mark
+apply() {
+  step "Mark recovery ${RUN_DIR##*/} as rolled back" run mkdir -p -- "${RUN_DIR}/undone"
+  if has_marker before; then
+    step "Stop ${SERVICE}" stop_restored_service
+    step "Put the original data back, and keep the current data in ${DATA_DIR}/${RUN_DIR}/undone" put_back_data
+  fi
 }
-# ---- what the page calls
+
+select_run_to_undo() {
+  local directory
+  select_latest_run
+  # Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ -e "${directory}/id" && ! -e "${directory}/superseded" ]]; then RUN_DIR="${directory}"; fi
+  done
+  require_matching_incident
+  if ! has_marker id; then exit_already_done; fi
+  exit_if_done
+  if has_marker superseded; then
+    die 78 "a later recovery has superseded ${RUN_DIR##*/} on this host" "use the undo script of that recovery's bundle"
+  fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+}
+
+# Once the rollback has moved the current data, it only needs to be finished.
+require_consent_to_drop_writes() {
+  if [[ -z "${OPTIONS['--drop-writes-since-restore']:-}" ]] && ! compgen -G "${RUN_DIR}/undone/*" >/dev/null; then
+    die 78 "the restored cluster may have accepted writes, and a rollback replaces its data on ${HOST}" \
+      'to give them up, add --drop-writes-since-restore'
+  fi
+}
+
+has_live_data() { [[ -d etcd/member/wal ]] && is_data_set_aside; }
+
+# Asks this host's etcd or, if that is stopped, the recovery host's.
+require_not_voting() {
+  local peer_url voters
+  load_credentials "${DATA_DIR}" || true # the certificates are enough
+  for peer_url in "${PEER_URL}" 'https://192.168.104.1:2380'; do
+    if ! is_listening "${peer_url}"; then continue; fi
+    if ! voters=$(get_known_voters "${peer_url}"); then
+      die 75 "etcd at ${peer_url} does not list its members" 'run this script again in a minute'
+    elif is_listed "${HOST}" "${voters}"; then
+      die 78 "${HOST} is a voting member of the restored cluster" \
+        'keep that cluster; if it has lost quorum, recover it again: bash recover.sh'
+    fi
+    return
+  done
+}
+
+stop_restored_service() {
+  close_gate
+  stop_service_for_rollback
+}
+
+put_back_data() {
+  local name
+  for name in etcd certificates generated.config.json; do
+    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then continue; fi
+    if [[ -f "${name}" ]]; then
+      run ln -f -- "${name}" "${RUN_DIR}/undone/${name}" # a host without this file would look like a new machine
+    elif [[ -e "${name}" ]]; then
+      run mv -T -- "${name}" "${RUN_DIR}/undone/${name}"
+    fi
+    run mv -T -- "${RUN_DIR}/before/${name}" "${name}"
+  done
+  run sync -- .
+}
+
+# ---- functions
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+get_existing_parent() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+# Data is set aside by renaming, which is atomic only within one writable file system.
+require_renamable_data() {
+  local path obstacles
+  local -a renamed=(etcd certificates generated.config.json)
+  obstacles=$(
+    find "${renamed[@]}" -type l 2>/dev/null || true
+    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
+    get_obstructing_mounts
+  )
+  if [[ -n "${obstacles}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+      'replace it with a real directory or file holding the same data'
+  fi
+  for path in . "${renamed[@]}"; do
+    if [[ -e "${path}" && ! -w "${path}" ]]; then
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+    fi
+  done
+}
+
+# Databases and backups may have disks of their own.
+get_obstructing_mounts() {
+  local escaped mount_point
+  while read -r _ _ _ _ escaped _; do
+    printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
+    case "${mount_point#"${PWD}/"}" in
+      etcd | etcd/* | certificates | certificates/* | generated.config.json | plan-recovery)
+        printf '%s\n' "${mount_point#"${PWD}/"}"
+        ;;
+      *) ;;
+    esac
+  done </proc/self/mountinfo
+}
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+# Prints the IP addresses of a host name or address.
+get_ip_addresses() {
+  local address="$1"
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+    printf '%s\n' "${address}"
+  else
+    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+  fi
+}
 
 has_address() {
-  local text='' address
-  for address in $(getent ahosts "$1" | cut -d ' ' -f 1 | sort -u); do
-    text+=$(ip -o route get "${address}" 2>/dev/null) || true
+  local address="$1"
+  local ip_address route
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
   done
-  [[ "${text}" == *'local '* ]] || stop "this machine does not have the address $1 of ${HOST}" \
-    "run this script on ${HOST}; if its address has changed, ip address add $1/PREFIX dev INTERFACE"
+  return 1
 }
 
-# log_in: from here on etcdctl has the certificate, the user and the password of this host.
-log_in() {
-  ETCDCTL_USER=$(jq -er '"\(.etcd_username):\(.etcd_password // error("it has no password"))"' \
-    generated.config.json 2>"${words}") || stop "generated.config.json: $(<"${words}")" \
-    'restore it from a backup of this host'
-  export ETCDCTL_USER ETCDCTL_CACERT=certificates/ca.crt \
-    ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
 }
 
-# is_open URL | HOST:PORT: something listens there.
-is_open() {
-  local at="${1#*://}"
-  at="${at//[][]/}" # bash connects to ::1, not to [::1]
-  # shellcheck disable=SC2016  # for the inner bash
-  timeout 2 bash -c '</dev/tcp/"$0"/"$1"' "${at%:*}" "${at##*:}" 2>/dev/null
+# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+http_request() {
+  local seconds="$1"
+  with_timeout "$((seconds + 3))" \
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
-read_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=$1"; }
-
-# end_containers SECONDS SERVICE: without quorum the Control Plane does not end on TERM. One may end meanwhile.
-end_containers() {
-  local id
-  for id in $(read_containers "$2"); do timeout -k 3 30 docker kill "${id}" || true; done
-  await "$1" '' "container of $2" read_containers "$2"
-}
-
-read_voters() { etcdctl member list | awk -F ', *' '$2 == "started" && $NF == "false" { print $3 }' | sort; }
-
-end_mark() { # the next recovery is a new one
-  local node
-  node=$(docker info --format '{{.Swarm.NodeID}}')
-  timeout 30 docker node update --label-rm plan.recovery "${node}" || true
-}
-
-# begin_undo: the latest run of this plan that has set data of this host aside.
-begin_undo() {
-  local place
-  for place in "plan-recovery/${PLAN}"-*/before/generated.config.json; do
-    if [[ -e "${place}" ]]; then S="${place%/before/*}"; fi
-  done
-  [[ -n "${S}" ]] || done_already
-}
-
-# votes_alone: no other server host votes with this one in the restored cluster. The etcd of this host knows, with or
-# without a leader. If it does not run, those know that work without it.
-votes_alone() {
-  local line host client peer voters='' text
-  if [[ ! -e generated.config.json ]]; then return; fi
-  log_in
-  read -r _ _ _ peer <<<"${OWN[0]}"
-  if is_open "${peer}"; then
-    voters=$(ask --cacert certificates/ca.crt --cert certificates/etcd-user.crt --key certificates/etcd-user.key \
-      --http1.1 "${peer}/members" | jq -r '.[] | select(.isLearner != true).name')
-    [[ -n "${voters}" ]] || stop "the etcd of ${HOST} does not name its voters" 'run this script again in a minute' 75
-  fi
-  for line in "${OTHERS[@]}"; do
-    read -r host _ client _ <<<"${line}"
-    is_open "${client}" || continue
-    export ETCDCTL_ENDPOINTS="${client}"
-    text="${voters}"
-    if [[ -z "${text}" ]]; then
-      text=$(timeout 10 etcdctl --dial-timeout 8s get --print-value-only plan-recovery 2>/dev/null) || true
-      [[ "${text}" != "${S##*/}" ]] || text=$(read_voters)
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
     fi
-    text=$(grep -cxF -e "${host}" -e "${HOST}" <<<"${text}") || true
-    ((text < 2)) || stop "${host} and ${HOST} vote in the restored cluster" \
-      'stay with it; if it has lost its quorum, recover it again'
   done
 }
 
-# end_service SECONDS SERVICE: a worker cannot scale it, but its container needs the folder that is renamed next.
-end_service() {
-  timeout 30 docker service scale --detach "$2=0" || true
-  end_containers "$1" "$2"
-}
-
-# put_back NAME...: what is in its place now is kept.
-put_back() {
-  local name
-  mkdir -p -- "${S}/undone"
-  for name in "$@"; do
-    if [[ ! -e "${S}/before/${name}" ]]; then continue; fi
-    [[ ! -e "${name}" || -e "${S}/undone/${name}" ]] || mv -T -- "${name}" "${S}/undone/${name}"
-    mv -T -- "${S}/before/${name}" "${name}"
-  done
-}
-
-# ---- frame: the same in every script
-
-say() { # to the terminal and, once all checks have passed, to plan-recovery/log
-  printf '%(%T)T  %s\n' -1 "$1" >&3 || true # a reader that ends, such as less, stops nothing
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "$1" >>"${log}" || true
-} 2>/dev/null
-step() { say "== $1"; }
-run() { # COMMAND...: makes a change. Nothing else does.
-  local shown
-  printf -v shown '%q ' "$@"
-  say "run: ${shown}"
-  "$@" >"${words}" 2>&1
-}
-stop() { # WHAT REMEDY [STATUS]
-  say "STOP: $1"
-  say "  do: $2"
-  exit "${3:-78}"
-}
-failed() { # STATUS COMMAND: a command has failed. What ended with 64 to 78 has said why.
-  if (($1 < 64 || $1 > 78)); then
-    say "FAILED: ${2%%$'\n'*}"
-    tail -n 20 -- "${words}" >&3 2>/dev/null || true
-    say '  do: fix the cause shown above, then run this script again; it continues'
-    exit 70
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
   fi
-  exit "$1"
+  OPTIONS["${flag}"]="${value}"
 }
-ended() { # STATUS: leaves no process and no secret
-  [[ -z "${etcd}" ]] || kill -KILL "${etcd}" || true
-  rm -rf -- "${words}"*
-  printf '%(%F %T%z)T  %s  exit status %s\n' -1 "${SELF##*/}" "$(($1 == 70 ? 1 : $1))" >>"${log}"
-  exit "$(($1 == 70 ? 1 : $1))"
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
 } 2>/dev/null
-done_already() {
-  say "Done already. Next: ${NEXT}"
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
   exit 0
 }
-# await SECONDS WORDS WHAT PROBE...: repeats PROBE until it prints one of WORDS (yes|ended).
-await() {
-  local seen i
-  for ((i = 0; i < $1; i++)); do
-    seen=$("${@:4}") || seen='no answer'
-    if [[ "${seen}" =~ ^($2)$ ]]; then return; fi
-    ((i % 10)) || say "Waiting for $3 (${i} s of $1 s): ${seen:-nothing}"
-    if ((i < 5)); then sleep 0.2; else sleep 1; fi # most come at once
-  done
-  stop "Timed out after $1 s waiting for $3: ${seen:-nothing}, not ${2:-nothing}" \
-    'run this script again to go on waiting' 75
+
+exit_if_done() {
+  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
 }
 
-# For a minute after it has lost managers, a Swarm answers late, or with an error. A probe of await asks
-# once, with timeout.
-docker() {
-  local try
-  for try in {1..8}; do
-    if timeout -k 3 30 docker "$@" 2>"${words}.docker"; then return; fi
-    if grep -qiE 'no such|not found' -- "${words}.docker"; then break; fi
-    say "Docker does not answer: docker $1 ${2:-}, try ${try} of 8"
-    sleep 4
+# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+select_latest_run() {
+  local directory latest=1
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
   done
-  try=$(tail -n 1 -- "${words}.docker")
-  stop "docker $1 ${2:-}: ${try}" 'see docker info, then run this again; if Docker hangs, systemctl restart docker' 75
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
-ask() { # CURL_OPTION... URL: the body, or nothing
-  timeout -k 3 8 curl -q -s --globoff --noproxy '*' --connect-timeout 2 --max-time 5 "${API_TLS[@]}" "$@" || true
+
+close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
+
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
 }
-etcdctl() { timeout -k 3 60 etcdctl --dial-timeout 30s --command-timeout 30s "$@"; } # a busy host logs in slowly
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then
+    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  fi
+}
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
+# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now reported=''
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+    id=$(docker ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+probe_swarm_leader() {
+  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
+stop_service() {
+  run docker service scale --detach "${SERVICE}=0"
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
+  kill_containers
+}
+
+# While Swarm replaces a task, it can miss that the service was scaled down, and would start the task 5 s later.
+cancel_tasks() {
+  local tasks
+  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
+  if [[ -z "${tasks}" ]]; then
+    echo stopped
+  else
+    run docker_once service scale --detach "${SERVICE}=0"
+    echo scheduled
+  fi
+}
+
+# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+kill_containers() {
+  local containers id
+  containers=$(get_containers)
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
+}
+
+# A rollback on a returning host must be able to keep its Control Plane stopped, by the hold or by scaling it down.
+require_stoppable_service() {
+  local leader state held
+  leader=$(probe_swarm_leader)
+  state=$(get_service_state)
+  if [[ "${leader}" == 'elected' || "${state}" == 'stopped' ]]; then return; fi
+  held=$(get_latest_container | jq 'any(.Mounts[]; .Destination == "/plan-recovery")')
+  if [[ "${held}" != 'true' ]]; then
+    die 78 "${SERVICE} is running, and this machine cannot scale it down" \
+      "on a Swarm manager: docker service scale --detach ${SERVICE}=0, then run this script again"
+  fi
+}
+
+stop_service_for_rollback() {
+  local leader
+  leader=$(probe_swarm_leader)
+  if [[ "${leader}" == 'elected' ]]; then stop_service; else kill_containers; fi
+}
+
+# ---- runtime: the same in every script
+
+# Announces a step and calls its function. A dry run only lists it.
+step() {
+  local title="$1"
+  shift
+  log "== ${title}"
+  if is_dry_run; then
+    print_line "  ${title}"
+  else
+    print_line "${title}"
+    "$@"
+  fi
+}
+
+# Logs and runs a command that changes something. Its output is shown only if it fails.
+run() {
+  local running_command # read by report_failure
+  printf -v running_command '%q ' "$@"
+  debug "run: ${running_command% }"
+  "$@" >"${SCRATCH}/output" 2>&1
+}
+
+is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
+
+# Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
+report_failure() {
+  local status="$1" line="$2"
+  local failed_command="${running_command:-}" output
+  if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if [[ -n "${failed_command}" ]]; then
+    output=$(tail -n 20 -- "${SCRATCH}/output")
+    if [[ -n "${output}" ]]; then info "${output}"; fi
+  elif [[ -n "${etcd_request:-}" ]]; then
+    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
+  else
+    failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
+  fi
+  die 1 "command failed with status ${status}: ${failed_command% }" \
+    "correct the cause, then run this script again: bash ${COMMAND_LINE}"
+}
+
+report_interrupt() {
+  local status="$1"
+  info "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  exit "${status}"
+}
+
+# Leaves no process and no secret behind, however the script exits.
+clean_up() {
+  local status="$1"
+  local hook pid
+  trap - ERR
+  set +e
+  if ((status == 70)); then status=1; fi # see `die`
+  for pid in $(jobs -p); do kill "${pid}"; done
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  log "exit status ${status}"
+  rm -rf -- "${SCRATCH:?}"
+  exit "${status}"
+} 2>/dev/null
+
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
+# outlives a killed script keeps the next run out.
+enter_data_dir() {
+  local directory
+  directory=$(get_existing_parent "${DATA_DIR}")
+  exec {LOCK_FD}<"${directory}"
+  if ! flock --timeout 10 "${LOCK_FD}"; then
+    die 75 'another recovery script, or a tool that it started, is running on this machine' \
+      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+  fi
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    mkdir -- "${directory}"
+  fi
+  cd -P -- "${directory}"
+}
+
+# Nothing is written to disk until the preflight checks have passed.
+start_log() {
+  local given_options="$1"
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -p -- "${DATA_DIR}"
+    enter_data_dir
+  fi
+  mkdir -p -- plan-recovery
+  LOG_FILE="${DATA_DIR}/plan-recovery/log"
+  log "All checks passed: ${given_options}"
+  cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
+}
 
 main() {
-  local place="${DATA}" given="$*"
-  exec 3>&1
-  trap 'failed "$?" "${BASH_COMMAND}"' ERR
-  trap 'ended "$?"' EXIT
-  trap '' HUP PIPE # a terminal that is closed stops nothing
-  while (($# > 0)); do
-    [[ " --help --apply --incident ${OPTIONS} " == *" $1 "* ]] || stop "there is no option $1" 'see --help' 64
-    case "$1" in
-      --help) sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}" && exit 0 ;;
-      --apply) apply='apply' ;;
-      --drop* | --remove) option["$1"]='yes' ;;
-      *)
-        [[ -n "${2:-}" ]] || stop "$1 needs a value" 'see --help' 64
-        [[ "$1 $2" =~ ^(--(swarm|connect).*|--incident\ [1-9][0-9]*|--(fenced|also|release)\ [A-Za-z0-9._,-]+)$ ]] \
-          || stop "$1 cannot be $2" 'see --help' 64
-        option["$1"]+="${option["$1"]:+,}$2"
-        shift
-        ;;
-    esac
-    shift
-  done
-  ((EUID == 0)) || stop 'not root' "sudo bash ${SELF}" 77
-  until [[ -d "${place}" ]]; do place="${place%/*}" place="${place:-/}"; done # a new machine has none yet
-  cd -- "${place}"
-  # Children inherit the lock, so a tool that outlives a killed script keeps the next run out.
-  exec {lock}<.
-  flock --timeout 10 "${lock}" || stop 'another recovery script runs here' "fuser -v ${place} shows it" 75
-  say "${SELF##*/} on ${HOSTNAME}: ${apply:-look}"
-  prove
-  if [[ -z "${apply}" ]]; then
-    say 'All checks passed. With --apply it runs:'
-    sed -n '/^change() {/,/^}/p' -- "${SELF}" >&3
+  parse_options "$@"
+  printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
+  COMMAND_LINE="${COMMAND_LINE# }"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
+
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
+  LOG_FILE="${SCRATCH}/log"
+  trap 'clean_up "$?"' EXIT
+  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_interrupt 130' INT
+  trap 'report_interrupt 143' TERM
+  trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
+
+  if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_commands flock
+  enter_data_dir
+  use_bundled_tools
+  preflight
+
+  if is_dry_run; then
+    info 'Preflight checks passed. With --apply, this script will:'
+    apply
+    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
     exit 3
   fi
-  mkdir -p -- "${DATA}/plan-recovery"
-  log="${DATA}/plan-recovery/log"
-  say "All checks passed: ${given}"
-  change
-  [[ -z "${S}" ]] || run touch -- "${S}/${SELF##*/}.done"
-  say "Done. Next: ${NEXT}"
+  start_log "$*"
+  apply
+  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
+  info "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail
-shopt -s inherit_errexit || exit 69 # bash 4.4
+shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
+exec 3>&1
 SELF=$(realpath -- "$0")
-# shellcheck disable=SC2034  # not every script uses all of them
-apply='' etcd='' members='' S='' log='/dev/null' words="/dev/shm/plan.$$" # what the last command said, in memory
-declare -A option=([--fenced]='')
+RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
+EXIT_HOOKS=()         # functions that are called with the exit status
+declare -A OPTIONS=() # the command line, by flag
 main "$@"
