@@ -3,20 +3,14 @@
 import { Command, Option } from 'commander';
 import type { Access } from '../init/api.ts';
 import type { Written } from '../init/init.ts';
-import { quoteShellWord } from '../inventory/file-type.ts';
 import { readInput } from '../io/read.ts';
 import { escapeInvisible } from '../util/characters.ts';
 import { omitUndefined } from '../util/objects.ts';
+import { pluralize } from '../util/pluralize.ts';
+import { quoteShellWord } from '../util/shell.ts';
 import { getVersion } from '../util/version.ts';
 import { setHelp } from './help.ts';
-import {
-  exitWithUsage,
-  type OutputOptions,
-  outputOptions,
-  pluralize,
-  print,
-  printReport,
-} from './output.ts';
+import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } from './output.ts';
 import { progressLine } from './progress.ts';
 
 interface InitOptions extends OutputOptions {

@@ -2,8 +2,8 @@
 // with hints that work without the API and without a Swarm leader.
 
 import { compareIds } from '../cluster/hosts.ts';
-import { quoteShellWord } from '../inventory/file-type.ts';
 import { createPlaceholder, getPlaceholderHint } from '../inventory/placeholder.ts';
+import { quoteShellWord } from '../util/shell.ts';
 import type { Facts, HostFacts } from './facts.ts';
 
 /** Values from the command line. */

@@ -6,11 +6,12 @@ import {
   createDiagnosticFactory,
   type Diagnostic,
 } from '../diagnostics/diagnostic.ts';
-import { isInventory, quoteShellWord } from '../inventory/file-type.ts';
+import { isInventory } from '../inventory/file-type.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import { bundledTools } from '../tools/tool.ts';
 import { truncate } from '../util/characters.ts';
 import { asRecord, isObject } from '../util/objects.ts';
+import { quoteShellWord } from '../util/shell.ts';
 import { getVersion } from '../util/version.ts';
 import { buildPlan } from './build.ts';
 import { planDigest, toCanonicalJson, withDigest } from './digest.ts';

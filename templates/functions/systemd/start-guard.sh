@@ -55,7 +55,7 @@ check_start() {
   )
   if [[ -z "${recovered}" ]]; then return 0; fi
   echo "ERROR: refusing to start: the cluster at ${recovered//$'\n'/, } was recovered without ${host}"
-  echo "Fix: run recover.sh from the recovery host's bundle here. If that peer is the one with old data, stop it instead"
+  echo "Fix: run recover.sh from the recovery host's bundle here. If that peer has the old data, stop it instead"
   return 1
 }
 
