@@ -15,7 +15,7 @@ plan_lost_instance_removals() {
   REMOVALS=()
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")
-    lost=$(list_lost_instances "${database}")
+    lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
     [[ -n "${lost}" ]] || continue
     if jq -e --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
       "${directory}/database.json" >/dev/null; then

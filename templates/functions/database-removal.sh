@@ -59,7 +59,7 @@ plan_removals() {
       | map(select(IN($gone[]))) | unique | join(",")' "${SCRATCH}/hosts.json" "${directory}/database.json")
     [[ -n "${hosts}" ]] || continue
     # If this host is a new machine, its own missing instances would make the update fail.
-    lost=$(list_lost_instances "${database}")
+    lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
     [[ -z "${lost}" ]] || require_all_instances_lost "${database}" "${lost}"
     plan_removal "${database}" "${hosts}${lost:+,${HOST}}" 'add --also'
     REMOVALS+=("${database}")
@@ -179,8 +179,12 @@ add_repair_note() {
 # Also removes the etcd member that a failed join left behind.
 remove_host_entry() {
   local host="$1"
-  local member_ids member_id
-  run_api_task DELETE "/v1/hosts/${host}"
+  local member_ids member_id task
+  task=$(run_api_task DELETE "/v1/hosts/${host}")
+  if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
+    wait_for_task "the removal of ${host}" "/v1/hosts/${host}/tasks/${task}"
+    require_completed_task "the removal of ${host}"
+  fi
   wait_for "${DEADLINE_TASK}" "${host} to leave the host list" absent probe_host_entry "${host}"
   member_ids=$(get_members_of "${host}" | awk '{ print $1 }')
   for member_id in ${member_ids}; do

@@ -97,6 +97,16 @@ test('a retry sends the same nodes and reports that the copy may be incomplete',
   expect(cluster.bodies[1]).toEqual(cluster.bodies[0]);
 });
 
+test('after a timeout, the next run waits for the same update', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  cluster.task = { status: 'running' };
+  expectExit(await reAdd('--writes-paused'), 75, 'run this script again to keep waiting');
+  cluster.task = { status: 'completed' };
+  cluster.database.state = 'available';
+  expectExit(await reAdd('--writes-paused'), 0);
+  expect(cluster.changes).toEqual([update]);
+});
+
 test('refreshes Patroni for a member that joined after the last update', async () => {
   const { run, call } = await replaceHost2();
   expectExit(

@@ -34,7 +34,7 @@ repin_database_services() {
 restore_database() {
   local database="$1" nodes="$2"
   local resources stopped networks services requests kind name body
-  resources=$(get_database_resources "${database}")
+  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
   [[ "${resources}" != '{}' ]] || return 0
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker network ls --format '{{.Name}}')
