@@ -62,9 +62,11 @@ const unlogged = [
 /** Strips `run`, `command` and time limits from a command. */
 export function unwrap(words: readonly string[]): readonly string[] {
   const [name] = words;
-  const isLimit = (word: string, index: number) => index > 0 && !word.startsWith('-') && words[index - 1] !== '-k';
+  const isLimit = (word: string, index: number) =>
+    index > 0 && !word.startsWith('-') && words[index - 1] !== '-k';
   if (name === 'run' || name === 'command') return unwrap(words.slice(1));
-  if (name === 'timeout' || name === 'with_timeout') return unwrap(words.slice(words.findIndex(isLimit) + 1));
+  if (name === 'timeout' || name === 'with_timeout')
+    return unwrap(words.slice(words.findIndex(isLimit) + 1));
   return words;
 }
 
@@ -73,7 +75,8 @@ export function findChanges(functions: Calls, mode: 'dry run' | 'apply'): readon
   const skipped = mode === 'dry run' ? 'step' : 'run';
   const excused = mode === 'dry run' ? harmless : [...harmless, ...unlogged];
   const reached = new Set(['preflight', 'apply', mode === 'apply' ? 'main' : 'use_bundled_tools']);
-  const isOwnFunction = (word: string) => functions.has(word) && !wrappers.test(word) && word !== 'run' && word !== '';
+  const isOwnFunction = (word: string) =>
+    functions.has(word) && !wrappers.test(word) && word !== 'run' && word !== '';
   const changes: string[] = [];
   for (const caller of reached) {
     for (const call of functions.get(caller) ?? []) {

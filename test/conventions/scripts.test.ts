@@ -21,7 +21,9 @@ function emitExample(example: string) {
   if (choice === undefined) throw new Error(`${example} has no recovery host`);
   const plan = buildPlan(parsed.inventory, assessQuorum(parsed.inventory), choice);
   const emit = createScriptEmitter(plan, loadTemplates());
-  const samples = new Map(plan.scripts.map((script) => [script.role === 'undo' ? script.path : script.role, script]));
+  const samples = new Map(
+    plan.scripts.map((script) => [script.role === 'undo' ? script.path : script.role, script]),
+  );
   return [...samples.values()].map((script) => emit(script).text);
 }
 
@@ -69,7 +71,9 @@ test('both rules find a change in a nested function, a probe and a redirection',
 
 test('no unreviewed text is executed, no secret is an argument, and no process is killed by name', () => {
   expect(commandsMatching(/^\w*: (eval|source|\.|pkill|killall) /u)).toEqual([]);
-  expect(commandsMatching(/ (--password|--token)[ =]|: (etcdctl|curl|\w+_request).* --user\b/u)).toEqual([]);
+  expect(
+    commandsMatching(/ (--password|--token)[ =]|: (etcdctl|curl|\w+_request).* --user\b/u),
+  ).toEqual([]);
 });
 
 test('an empty variable cannot redirect a recursive removal', () => {

@@ -6,9 +6,9 @@ call_guard() {
   if [[ -e /world ]]; then
     # shellcheck source=/dev/null
     source /world
-    read -r disabled_guard <"${WORLD_SUITE:?}/disabled-guard"
+    read -r disabled_guard <"${WORLD:?}.disabled"
     if [[ "$1" == "${disabled_guard}" ]]; then return 0; fi
-    if [[ "$2" == 'die' ]]; then echo "${guard_stack}" >>"${WORLD:?}.guards"; fi
+    if [[ "$2" == 'die' ]]; then echo "${guard_stack}" >>"${WORLD}.guards"; fi
   fi
   "${@:2}"
 }

@@ -12,9 +12,11 @@ export interface Guard {
 /** Replaces Handlebars tags with bash of the same length, so that offsets stay valid. Every branch is kept. */
 function maskTags(template: string): string {
   const alternatives = /(?<=\w)\{\{else\}\}(?=\w)/gu; // two versions of one word
-  return template.replace(alternatives, 'xxxxxxxx').replace(/\{\{.*?\}\}/gu, (tag) =>
-    (/^\{\{([#/!]|else)/u.test(tag) ? ' ' : 'x').repeat(tag.length),
-  );
+  return template
+    .replace(alternatives, 'xxxxxxxx')
+    .replace(/\{\{.*?\}\}/gu, (tag) =>
+      (/^\{\{([#/!]|else)/u.test(tag) ? ' ' : 'x').repeat(tag.length),
+    );
 }
 
 export function findGuards(file: string, source: string): readonly Guard[] {

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { program } from 'commander';
-import { createWorkspace, listGuards, runTests, type TestResult } from './workspace.ts';
+import { createWorkspace, listGuards, runMutants, runTests, type TestResult } from './workspace.ts';
 
 const recordFile = '.cache/guards/record.json';
 
@@ -38,11 +38,6 @@ function recordTriggers(selection: readonly string[]): void {
   if (failed.length + untested.length > 0) process.exitCode = 1;
 }
 
-function passes({ file, name }: TestResult, disabled?: string): boolean {
-  const filter = `^${name.replace(/[$()*+.?[\\^{|]/gu, '\\$&')}$`;
-  return runTests(['--jobs', '1', '--filter', filter, file], disabled).every((test) => test.passed);
-}
-
 function drawGuards(seed: string, count: number): readonly string[] {
   const rank = (guard: string) => createHash('sha256').update(`${seed} ${guard}`).digest();
   return [...listGuards()].sort((a, b) => rank(a).compare(rank(b))).slice(0, count);
@@ -52,19 +47,29 @@ function disableEach(guards: readonly string[]): void {
   const record = readRecord();
   if (record.length === 0) program.error('run "record" first');
   createWorkspace();
-  // A failure counts only if the same test passes with every guard enabled.
-  const controls = new Map<TestResult, boolean>();
-  let caught = 0;
-  for (const guard of guards) {
-    const catcher = findTests(guard, record).find((test) => {
-      if (!controls.has(test)) controls.set(test, passes(test));
-      return controls.get(test) && !passes(test, guard);
+  const survivors = new Set(guards);
+  for (let round = 0; ; round += 1) {
+    const mutants = [...survivors].flatMap((guard) => {
+      const test = findTests(guard, record)[round];
+      return test ? [{ guard, test }] : [];
     });
-    if (catcher) caught += 1;
-    print(catcher ? `caught    ${guard} by "${catcher.name}"` : `SURVIVED  ${guard}`);
+    if (mutants.length === 0) break;
+    // A failure counts only if the same test passes with every guard enabled. That run also builds the shared worlds.
+    const tests = [...new Set(mutants.map(({ test }) => test))];
+    const controls = runMutants(tests.map((test) => ({ test, guard: '' })));
+    const passed = runMutants(mutants);
+    for (const [index, { guard, test }] of mutants.entries()) {
+      if (!controls[tests.indexOf(test)]) {
+        print(`failed    ${test.file}: ${test.name}`);
+      } else if (!passed[index]) {
+        survivors.delete(guard);
+        print(`caught    ${guard} by "${test.name}"`);
+      }
+    }
   }
-  print(`${caught} of ${guards.length} disabled guards were caught`);
-  if (caught < guards.length) process.exitCode = 1;
+  for (const guard of survivors) print(`SURVIVED  ${guard}`);
+  print(`${guards.length - survivors.size} of ${guards.length} disabled guards were caught`);
+  if (survivors.size > 0) process.exitCode = 1;
 }
 
 program

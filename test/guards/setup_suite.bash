@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The usual suite, with a guard disabled. Worlds and bundles are kept between runs, because building them takes
+# The usual suite, but worlds and bundles are kept between runs, because building them takes
 # longer than most tests.
 
 setup_suite() {
@@ -7,7 +7,6 @@ setup_suite() {
   # shellcheck source=test/scripts/setup_suite.bash
   source "${PWD}/test/scripts/setup_suite.bash"
   setup_suite
-  echo "${DISABLED_GUARD:-}" >"${WORLD_SUITE}/disabled-guard"
   mkdir -p "${cache}/played"
   rmdir "${WORLD_SUITE}/played"
   ln -s "${cache}/played" "${WORLD_SUITE}/played"

@@ -1,6 +1,6 @@
 // A copy of the repository with instrumented templates, and the script tests running in it.
 
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync, execSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { join, resolve } from 'node:path';
 import { findGuards, instrumentGuards } from './instrument.ts';
@@ -35,14 +35,29 @@ export function listGuards(): readonly string[] {
   return readTemplates().flatMap(({ guards }) => guards.map(({ id }) => id));
 }
 
-export function createWorkspace(): void {
+/** Drops the worlds of earlier runs if anything that they were built from has changed. */
+function dropStaleWorlds(): void {
+  const inputs = 'compiler generated templates test/scripts/world* test/scripts/case.bash';
+  const checksums = execSync(`date +%F; find ${inputs} -type f -exec cksum {} + | sort`);
+  const stamp = join(workspace, '.cache/inputs');
+  if (fs.existsSync(stamp) && fs.readFileSync(stamp).equals(checksums)) return;
   fs.rmSync(workspace, { recursive: true, force: true });
   fs.mkdirSync(join(workspace, '.cache'), { recursive: true });
+  fs.writeFileSync(stamp, checksums);
+}
+
+export function createWorkspace(): void {
+  const copied = ['compiler', 'generated', 'templates', 'test', 'package.json'];
+  const linked = ['node_modules', '.cache/jq-1.7'];
+  dropStaleWorlds();
+  for (const path of [...copied, ...linked, '.cache/bundles']) {
+    fs.rmSync(join(workspace, path), { recursive: true, force: true });
+  }
   execFileSync('bash', ['test/scripts/quick-jq.sh']);
-  for (const path of ['compiler', 'generated', 'templates', 'test', 'package.json']) {
+  for (const path of copied) {
     fs.cpSync(path, join(workspace, path), { recursive: true });
   }
-  for (const path of ['node_modules', '.cache/jq-1.7']) {
+  for (const path of linked) {
     fs.symlinkSync(resolve(path), join(workspace, path));
   }
   for (const { file, source, guards } of readTemplates()) {
@@ -52,7 +67,9 @@ export function createWorkspace(): void {
   // Each test's record starts with its file name. One test runs a script as an unprivileged user.
   fs.appendFileSync(
     join(workspace, 'test/scripts/world.bash'),
-    'if [[ -v BATS_TEST_TMPDIR ]]; then (umask 0; echo "$BATS_TEST_FILENAME" >"$WORLD.guards"); fi\n',
+    `if [[ -v BATS_TEST_TMPDIR ]]; then
+      (umask 0; echo "$BATS_TEST_FILENAME" >"$WORLD.guards"; echo "$DISABLED_GUARD" >"$WORLD.disabled")
+    fi\n`,
   );
   execFileSync('node', ['--import', 'tsx', 'test/goldens.ts', '--bundles', '.cache/bundles'], {
     cwd: workspace,
@@ -60,14 +77,14 @@ export function createWorkspace(): void {
 }
 
 /** Runs bats with these arguments. Its output goes to .cache/guards/last.tap. */
-export function runTests(batsArguments: readonly string[], disabled = ''): readonly TestResult[] {
+export function runTests(batsArguments: readonly string[]): readonly TestResult[] {
   const directory = join(workspace, '.cache/test');
   const tapFile = join(workspace, '../last.tap');
   const tap = fs.openSync(tapFile, 'w');
   const suite = ['--setup-suite-file', join(workspace, 'test/guards/setup_suite.bash')];
   spawnSync('bash', ['test/scripts/run.sh', ...suite, ...batsArguments], {
     cwd: workspace,
-    env: { ...process.env, BUNDLES_ARE_THERE: 'yes', DISABLED_GUARD: disabled },
+    env: { ...process.env, BUNDLES_ARE_THERE: 'yes', DISABLED_GUARD: '' },
     stdio: ['ignore', tap, tap],
   });
   fs.closeSync(tap);
@@ -83,4 +100,27 @@ export function runTests(batsArguments: readonly string[], disabled = ''): reado
   fs.rmSync(directory, { recursive: true, force: true });
   if (results.length === 0) throw new Error(`no test has run: see ${tapFile}`);
   return results;
+}
+
+/** Runs each test with its guard disabled, all in one bats run, and returns whether it passed. */
+export function runMutants(
+  mutants: readonly { test: TestResult; guard: string }[],
+): readonly boolean[] {
+  const copies = mutants.map(({ test, guard }, index) => {
+    const copy = `${test.file}.${index}.bats`;
+    const source = fs.readFileSync(join(workspace, test.file), 'utf8');
+    // bats keeps --filter in this variable, so each copy can select its own test.
+    const filter = `^${test.name.replace(/[^\w -]/gu, '.')}$`;
+    fs.writeFileSync(
+      join(workspace, copy),
+      `DISABLED_GUARD='${guard}' filter='${filter}'\n${source}`,
+    );
+    return copy;
+  });
+  const results = runTests(['--filter', '.', ...copies]);
+  return mutants.map(({ test }, index) => {
+    const result = results.find(({ file, name }) => file === copies[index] && name === test.name);
+    if (!result) throw new Error(`"${test.name}" did not run: record again`);
+    return result.passed;
+  });
 }

@@ -91,3 +91,14 @@ done
   refused 75 'systemctl restart docker' "${reattach}"
   refute_output --regexp 'remove|--gone'
 }
+
+@test "after the service has started, a Swarm without a leader is reported with the way out" {
+  local script
+  world_before "${verify}"
+  rm -- "$(run_dir host-1)/${start##*/}.done"
+  set_state host/host-1/swarm leaderless
+  for script in "${start}" "${verify}"; do
+    refused 75 'the Swarm has no leader' "${script}"
+    assert_fix 'docker swarm init --force-new-cluster'
+  done
+}

@@ -110,3 +110,10 @@ CASES
   check_symlink "${undo}"
   check_address "${undo}"
 }
+
+@test "under systemd, a client host's configuration is checked before it is cleared" {
+  world_after systemd/04-start-on-host-1.sh
+  rm -- "${WORLD}/state/record/host-4"
+  sed -i 's/"client"/"server"/' "${WORLD}/disk/host-4$(get_state config-file)"
+  refused 78 'etcd_mode is server' systemd/if-needed/06-clear-on-host-4.sh
+}

@@ -67,3 +67,9 @@ load ../scripts/case
   applied "${start}"
   assert_equal "$(members_now | cut -d '|' -f 2)" 'host-1'
 }
+
+@test "phase 1 refuses if someone has started the service on the restored data" {
+  world_after "${restore}"
+  set_state host/host-1/container c0ffee9
+  refused 78 'was started before phase 4' "${prepare}"
+}

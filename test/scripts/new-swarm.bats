@@ -27,7 +27,7 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
 @test "a missing or invalid join token is refused before the host leaves its Swarm" {
   world_before "${enter}"
   refused_with 64 'join token is required' "${enter}"
-  assert_fix 'docker swarm join-token -q manager'
+  assert_fix 'docker swarm join-token manager'
   refused_with 64 '/etc/group does not contain one' "${enter}" --swarm-token-file /etc/group
 }
 

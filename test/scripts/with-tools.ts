@@ -14,7 +14,9 @@ import { writeBundle } from '../tools/write-bundle.ts';
 const [bundle = '', folder = '', out = ''] = process.argv.slice(2);
 const read = readPlan(readFileSync(join(bundle, 'plan.json'), 'utf8'), bundle);
 if (!read.ok) throw new Error('no plan');
-const files = [...toolNames].sort().map((name) => ({ name, bytes: readFileSync(join(folder, name)) }));
+const files = [...toolNames]
+  .sort()
+  .map((name) => ({ name, bytes: readFileSync(join(folder, name)) }));
 const tools = files.map(({ name, bytes }) => ({
   name,
   architecture: 'amd64' as const,
