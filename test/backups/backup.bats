@@ -21,7 +21,7 @@ load case
 
 @test "without a stack file, the running services are exported, unless they use Swarm secrets" {
   back_up
-  tar -xOf "$(newest)" stack.yaml | diff - "${FIXTURES}/stack.yaml"
+  tar -xOf "$(newest)" stack.yaml | diff - "${FIXTURES}/stack.expected"
   edit_json "${WORK}/swarm/services.json" '.[0].Spec.TaskTemplate.ContainerSpec.Secrets = [{SecretName: "key"}]'
   back_up 1 'stack control-plane could not be exported'
 }

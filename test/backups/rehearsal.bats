@@ -41,6 +41,12 @@ fails() {
   fails 78 'the snapshot checksum does not match'
 }
 
+@test "a backup from when an unknown server was a voting member fails" {
+  wrap etcdctl 'real "$@" | sed s/host-1/host-9/'
+  back_up
+  fails 78 'lists the unknown server host-9'
+}
+
 @test "whatever would stop phase 1 fails it" {
   back_up
   # Each fault is found earlier than the one before, so none has to be repaired.
