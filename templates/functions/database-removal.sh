@@ -179,8 +179,9 @@ add_repair_note() {
 # Also removes the etcd member that a failed join left behind.
 remove_host_entry() {
   local host="$1"
-  local member_ids member_id task
-  task=$(run_api_task DELETE "/v1/hosts/${host}")
+  local member_ids member_id state task=''
+  state=$(probe_host_entry "${host}")
+  [[ "${state}" == 'absent' ]] || task=$(run_api_task DELETE "/v1/hosts/${host}")
   if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
     wait_for_task "the removal of ${host}" "/v1/hosts/${host}/tasks/${task}"
     require_completed_task "the removal of ${host}"
