@@ -54,6 +54,8 @@ export type RunOptions = {
   readonly env?: Readonly<Record<string, string>>;
   /** Seconds until the command and all it started are killed; status is then 124. */
   readonly timeout?: number;
+  /** Starts a session, as a login does. Linux shares the CPU by session, so probes cannot starve it. */
+  readonly ownSession?: boolean;
 };
 
 const here = fileURLToPath(new URL('.', import.meta.url));
@@ -385,7 +387,10 @@ function execute(
 ): { readonly done: Promise<Ran>; readonly kill: () => Promise<void> } {
   const [command = '', ...rest] = argv;
   const begun = Date.now();
-  const child = spawn(command, rest, { env: { ...bareEnvironment, ...options.env } });
+  const child = spawn(command, rest, {
+    env: { ...bareEnvironment, ...options.env },
+    detached: options.ownSession === true,
+  });
   const kill = (): Promise<void> =>
     child.pid === undefined ? Promise.resolve() : killTree(child.pid);
   const done = new Promise<Ran>((resolve, reject) => {

@@ -219,7 +219,9 @@ export async function runOnHost(
   if (operator.visits.at(-1) !== host.id) operator.visits.push(host.id);
   const began = Date.now();
   const argv = [...operator.shell, 'bash', join(operator.carried, path), ...options];
-  const { status, stdout, stderr, seconds } = await attempt(host.machine, argv);
+  const { status, stdout, stderr, seconds } = await attempt(host.machine, argv, {
+    ownSession: true,
+  });
   const ran = { path, host: host.id, options, status, output: stdout + stderr, began, seconds };
   operator.history.push(ran);
   const prompt = `${host.id}# bash ${path} ${options.join(' ')}`;
@@ -249,7 +251,7 @@ export async function runUntil(
   const seen = (await readRecoveryLog(host)).length;
   const file = join(operator.carried, operator.bundle.subdirectory ?? '', path);
   const argv = [...operator.shell, 'bash', file, '--apply', ...options];
-  const script = begin(host.machine, argv);
+  const script = begin(host.machine, argv, { ownSession: true });
   let over = false;
   void script.done.then(() => {
     over = true;
