@@ -130,11 +130,12 @@ function describeOutcome(host: Host, recoveryHost: string, findScripts: FindScri
   const isPlanned = (...roles: readonly Role[]) =>
     findScripts(host.id, ...roles).some(({ when }) => when === 'always');
   const isIntactClient = host.mode === 'client' && hasDisk(host);
+  const clientAction = host.state === 'alive' ? 'left running' : 'started';
   const actions = [
     isPlanned('reattach') && 'reattached',
     isPlanned('remove') && 'removed',
     isPlanned('join', 'client-join') && 'joined again',
-    isIntactClient && (host.state === 'alive' ? 'left running' : 'started'),
+    isIntactClient && (isPlanned('client-restart') ? 'restarted' : clientAction),
   ].filter(Boolean);
   const isCertain = host.state !== null && host.state !== 'lost';
   return {
