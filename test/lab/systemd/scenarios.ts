@@ -163,13 +163,12 @@ async function replaceOneHost(incident: Incident): Promise<void> {
 async function restoreFromBackup(incident: Incident): Promise<void> {
   const { cluster, servers, note } = incident;
   const [first, ...others] = servers;
-  await installTimers(incident);
-  await runScript(incident, first, 'before/snapshot-on-host-1.sh --apply');
+  await runScript(incident, first, 'before/install-timer-on-host-1.sh --apply');
   await runScript(incident, first, 'before/rehearse-on-host-1.sh --apply');
   await runScript(incident, first, 'triage.sh');
   await runScript(incident, first, 'before/watch.sh');
   const folder = join(rootOf(first.machine), first.dataDirectory, 'plan-recovery/snapshots');
-  const archive = (await readdir(folder)).find((name) => name.endsWith('.tar.gz'));
+  const archive = (await readdir(folder)).find((name) => name.endsWith('.tar'));
   assert(archive !== undefined, `no archive in ${folder}`);
   const offHost = join(cluster.network.state.directory, archive);
   await copyFile(join(folder, archive), offHost);
