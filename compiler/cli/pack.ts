@@ -2,8 +2,9 @@
 
 import { Command } from 'commander';
 import type { PackOutcome } from '../pack/pack.ts';
+import { pluralize } from '../util/pluralize.ts';
 import { setHelp } from './help.ts';
-import { type OutputOptions, outputOptions, pluralize, print, printReport } from './output.ts';
+import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 import { progressLine } from './progress.ts';
 
 interface PackOptions extends OutputOptions {

@@ -2,9 +2,10 @@
 
 import type { Command } from 'commander';
 import type { QuorumReport } from '../pipeline/validate.ts';
+import { pluralize } from '../util/pluralize.ts';
 import { setHelp } from './help.ts';
 import { type InventoryOptions, inventoryCommand } from './inventory-options.ts';
-import { type OutputOptions, outputOptions, pluralize, print, printReport } from './output.ts';
+import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
 export function quorumCommand(): Command {
   const command = inventoryCommand(

@@ -1,9 +1,10 @@
 // `plan validate` checks an inventory without writing anything.
 
 import type { Command } from 'commander';
+import { pluralize } from '../util/pluralize.ts';
 import { setHelp } from './help.ts';
 import { type InventoryOptions, inventoryCommand, strictOption } from './inventory-options.ts';
-import { type OutputOptions, outputOptions, pluralize, print, printReport } from './output.ts';
+import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
 interface ValidateOptions extends OutputOptions, InventoryOptions {
   readonly strict?: true;

@@ -2,15 +2,9 @@
 
 import { Command } from 'commander';
 import type { Verified } from '../pack/verify.ts';
+import { pluralize } from '../util/pluralize.ts';
 import { setHelp } from './help.ts';
-import {
-  exitWithUsage,
-  type OutputOptions,
-  outputOptions,
-  pluralize,
-  print,
-  printReport,
-} from './output.ts';
+import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
 interface VerifyOptions extends OutputOptions {
   readonly digest?: string;

@@ -160,7 +160,7 @@ describe('the archives', () => {
     writeFileSync(join(on, 'SHA256SUMS.sig'), 'a signature');
     expect(sh('bash review.sh').status).toBe(0);
     rmSync(join(on, 'undo/undo-on-s-3.sh'));
-    expect(sh('bash review.sh').stdout).toContain('DIFFERS: undo/undo-on-s-3.sh, the file');
+    expect(sh('bash review.sh').stdout).toContain('DIFFERS: undo/undo-on-s-3.sh, missing');
     expect(sh('bash review.sh').status).toBe(1);
   });
 
@@ -170,7 +170,7 @@ describe('the archives', () => {
     const review = () => spawnSync('bash', [join(on, 'review.sh')], { encoding: 'utf8' });
     expect(review().status).toBe(0);
     rmSync(join(on, 's-2/recover.sh'));
-    expect(review().stdout).toContain('DIFFERS: s-2/recover.sh, the file');
+    expect(review().stdout).toContain('DIFFERS: s-2/recover.sh, missing');
     rmSync(join(on, 's-1/plan.json'));
     expect(review().stdout).toContain('DIFFERS: s-1/plan.json, the file');
   });

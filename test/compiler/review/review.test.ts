@@ -187,7 +187,9 @@ test('a function that is new names the scripts that carry it', async () => {
   const changed = written(
     files.map((file) => ({
       ...file,
-      text: file.text.replace(`\n${opening}\n`, `\n${opening}\n  :\n`),
+      text: carriers.includes(file.path)
+        ? file.text.replace(`\n${opening}\n`, `\n${opening}\n  :\n`)
+        : file.text,
     })),
   );
   const { result } = await reviewBundle(changed, await known());
