@@ -74,7 +74,7 @@ use_installation() {
   cd "${directory}"
   cp "${workdir}/stack.yaml" .
   run_documented "${readme}" '^plan init --from'
-  sed -i -E 's/"\?\? .*"/null/' inventory.json
+  sed -i -E 's/"stack": ".*"/"stack": "control-plane"/; s/"\?\? .*"/null/' inventory.json
   run_documented "${readme}" '^plan (compile inventory|pack [a-z]|--help)'
   plan pack acme --out archives
   tar -xzf archives/acme-host-2.tar.gz

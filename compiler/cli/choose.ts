@@ -67,6 +67,6 @@ async function run(
 
 /** Omits the problems, which are printed as diagnostics. */
 function formatChoice({ comparison, bundle }: NonNullable<Choice['result']>): string {
-  const lines = comparison.lines.filter((line) => !line.startsWith('PROBLEM: '));
+  const lines = comparison.lines.filter((line) => !line.startsWith('ERROR: '));
   return `${lines.join('\n')}\n${bundle === null ? '' : formatBundleResult(bundle)}`;
 }

@@ -87,8 +87,6 @@ export function exitWithUsage(command: Command, words: string): never {
   return command.error(`error: ${words}`);
 }
 
-export { pluralize };
-
 async function printDiagnostics(
   { diagnostics: all, sources }: Report,
   diagnostics: readonly Diagnostic[],

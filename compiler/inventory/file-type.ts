@@ -37,8 +37,6 @@ export function detectTextType(text: string, file: string): DetectedFileType | n
   return null;
 }
 
-export { quoteShellWord };
-
 /** Whether a value is an inventory, as opposed to a plan. */
 export function isInventory(value: unknown): boolean {
   return isObject(value) && typeof value.cluster === 'string' && Array.isArray(value.hosts);

@@ -491,7 +491,8 @@ const target = (what: string, example: string) =>
     ),
   );
 
-const exampleRecipient = 'age14cvmqn97s68nd3j6k2fyg9sle96n7g366rg0cqpkt8jvq5u8v52q45stnf';
+/** Its private key was discarded. */
+export const exampleRecipient = 'age14cvmqn97s68nd3j6k2fyg9sle96n7g366rg0cqpkt8jvq5u8v52q45stnf';
 
 export const beforeObject = strict({
   schedule: z

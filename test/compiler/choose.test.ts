@@ -41,16 +41,18 @@ async function chosen(
 const world: World = { servers: ['alive', 'alive', 'lost', 'lost', 'lost'] };
 const two = { 's-1': { revision: 100 }, 's-2': { revision: 300 } };
 
-test('the bundle is for the host that holds the most, and says why', async () => {
+test('the bundle is for the host that has the highest revision, and says why', async () => {
   const { exit, codes, result, out } = await chosen(two, world);
   expect([exit, codes, result?.comparison.host]).toEqual([0, [], 's-2']);
   const plan = JSON.parse(readFileSync(join(out, 'plan.json'), 'utf8'));
   expect(plan.recovery).toMatchObject({
     host: 's-2',
     chosen: 'named',
-    because: 'it holds the most of the hosts compared, revision 300, raft index 350 (s-1 100)',
+    because: 'it has the highest revision of the hosts compared (s-2: 300, s-1: 100)',
   });
-  expect(readFileSync(join(out, 'RUNBOOK.md'), 'utf8')).toContain('s-2: it holds the most');
+  expect(readFileSync(join(out, 'RUNBOOK.md'), 'utf8')).toContain(
+    's-2 (it has the highest revision',
+  );
   // Its inventory gives the same bundle again.
   const destination = { directory: out, compareOnly: true };
   const again = await compileFile(
@@ -72,7 +74,7 @@ test('an inventory that names another recovery host is overruled, with a warning
   expect([exit, codes]).toEqual([0, ['EVD003']]);
   const { recovery } = JSON.parse(readFileSync(join(out, 'inventory.json'), 'utf8'));
   expect(recovery.host).toBe('s-2');
-  expect(recovery.because).toMatch(/^it holds the most/u);
+  expect(recovery.because).toMatch(/^it has the highest revision/u);
 });
 
 test('a snapshot that holds more than every host is restored', async () => {

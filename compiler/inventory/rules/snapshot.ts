@@ -2,6 +2,7 @@
 
 import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
 import { isInside } from '../path.ts';
+import { exampleRecipient } from '../schema.ts';
 import {
   type Draft,
   findRecoveryHost,
@@ -16,6 +17,7 @@ export const snapshotRules: readonly Rule[] = [
   checkTotalLoss,
   checkSnapshotLocation,
   checkBackupEncryption,
+  checkExampleRecipient,
 ];
 
 function checkSnapshotSource(draft: Draft, report: Reporter): readonly Diagnostic[] {
@@ -112,4 +114,17 @@ function checkBackupEncryption({ before }: Draft, report: Reporter): readonly Di
         remedy: 'Run "age-keygen -o KEYFILE" and add the public key to before.recipients.',
       }),
     );
+}
+
+/** Editors offer the schema's example as a completion. */
+function checkExampleRecipient({ before }: Draft, report: Reporter): readonly Diagnostic[] {
+  const index = before.recipients?.indexOf(exampleRecipient) ?? -1;
+  if (index < 0) return [];
+  return [
+    report('INV015', ['before', 'recipients', index], {
+      what: 'this recipient is the example from the documentation',
+      why: 'You do not have its private key, so you could not decrypt the backups.',
+      remedy: 'Run "age-keygen -o KEYFILE" and use the public key that it prints.',
+    }),
+  ];
 }

@@ -39,6 +39,7 @@ test('before an incident: a folder for each candidate, which is a complete bundl
   expect(files.map(({ path }) => path).filter((path) => !path.includes('/'))).toEqual([
     'README.md',
     'inventory.json',
+    'recover.sh',
     'triage.sh',
     'REVIEW.md',
     'review.sh',

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { formatDiagnostics } from '../../../compiler/diagnostics/format.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { exampleRecipient } from '../../../compiler/inventory/schema.ts';
 
 function parse(settings: object, hostSettings: object = {}) {
   const hosts = [1, 2, 3].map((n) => ({
@@ -96,6 +97,12 @@ describe('backup recipients', () => {
       const { status } = spawnSync('age', ['-r', candidate], { input: '' });
       expect(check(candidate).codes).toEqual(status === 0 ? [] : ['INV015']);
     }
+  });
+
+  test('the documented example is rejected', () => {
+    expect(check(exampleRecipient).output).toContain(
+      'error[INV015]: this recipient is the example',
+    );
   });
 
   test('a private key is rejected without being printed', () => {
