@@ -28,3 +28,12 @@ load ../scripts/case
   world_after "${reattach}"
   refused 78 'host-2 is running' "${remove}"
 }
+
+@test "a planned removal that was interrupted at its end is not repeated after the host has joined" {
+  local script='guide-rejoin/06-remove-host-3-on-host-1.sh'
+  world_after "${script}"
+  rm -- "$(run_dir host-1)/${script##*/}.done"
+  applied "${script}"
+  act_on 08-join-on-host-3.sh
+  already_done "${script}"
+}

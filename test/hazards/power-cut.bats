@@ -20,7 +20,8 @@ reboot_and_rerun() {
 }
 
 get_outcome() {
-  fingerprint | lasting
+  # An unplanned removal can be repeated, so nothing reads its marker.
+  fingerprint | lasting | grep -vF "${remove##*/}.done"
   members_now
 }
 
