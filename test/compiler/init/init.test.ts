@@ -165,7 +165,7 @@ describe('from an API', () => {
     const compiled = plan(['compile', 'from api/inventory.json', '--no-lint']);
     expect(compiled.status).toBe(1);
     expect(compiled.stderr).toMatch(
-      /inventory\.json:\d+:20: error\[INV061\]: hosts\[1\]\.machineId is not answered yet\n(.*\n){3} {2}do: {2}Answer it: on the host: cat \/etc\/machine-id/u,
+      /inventory\.json:\d+:20: error\[INV061\]: hosts\[1\]\.machineId is not answered yet\n(.*\n){3} {2}fix: Answer it: on the host: cat \/etc\/machine-id/u,
     );
 
     const text = answered(read('from api/inventory.json'));
@@ -393,7 +393,7 @@ describe('from files', () => {
     expect(ran.stderr).toMatch(/looks like a stack file\. Use: --from-stack broken\.yaml\n/u);
     writeFileSync(join(place, 'page.json'), '<html>');
     const page = plan(['init', '--from-hosts', 'page.json', '--out', 'no.json']);
-    expect(page.stderr).toMatch(/ do: .* >NEW_FILE\n/u);
+    expect(page.stderr).toMatch(/ fix: .* >NEW_FILE\n/u);
     expect(ran.stderr).toMatch(/broken\.yaml:3:1: error\[INIT003\]: invalid YAML/u);
     expect(() => read('no.json')).toThrow();
     expect(plan(['init', '--from-stack', 'nowhere.yaml', '--out', 'no.json']).status).toBe(2);
