@@ -16,6 +16,10 @@ import { parseInventory } from '../../compiler/inventory/parse.ts';
 import { buildPlan } from '../../compiler/plan/build.ts';
 import { createCluster, readRecording, respond } from './cluster.ts';
 
+const quickJq = 'test/scripts/quick-jq.sh';
+// Test files run in parallel, and only one may download it.
+await $`flock ${quickJq} bash ${quickJq}`;
+
 const templates = loadTemplates();
 const recordedDataDirectory = '/data/pgedge/control-plane';
 
@@ -28,7 +32,12 @@ function emitScript(orchestrator: string, name: string): string {
     state: n === 1 ? 'alive' : 'returning',
   }));
   const parsed = parseInventory(
-    JSON.stringify({ cluster: 'acme', orchestrator, hosts }),
+    JSON.stringify({
+      cluster: 'acme',
+      orchestrator,
+      hosts,
+      recovery: { deadlines: { fresh: 20 } },
+    }),
     'inventory.json',
   );
   const choice = parsed.ok && listRecoveryCandidates(parsed.inventory)[0];
@@ -81,6 +90,7 @@ export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
   for (const tool of ['etcdctl', 'docker', 'psql']) {
     symlinkSync(resolve('test/databases/tool.sh'), join(directory, 'bin', tool));
   }
+  await $`bash ${quickJq} ${directory}/lib ${directory}/bin/jq`;
   const resources = JSON.stringify(readRecording('resource-state'));
   cluster.etcd.set('/resource_state/db1', resources.replaceAll(recordedDataDirectory, directory));
 
@@ -109,6 +119,8 @@ export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
     write,
     loseInstanceData: () => rmSync(join(directory, 'instances'), { recursive: true }),
     directory,
+    /** The installed jq may be 1.6, which is slow to start but must work too. */
+    useInstalledJq: () => rmSync(join(directory, 'bin/jq'), { force: true }),
     /** Runs a whole script, such as `remove-host-3`. */
     run: (name: string, ...args: readonly string[]) => execute(name, '', args),
     /** Runs one function of a script. */

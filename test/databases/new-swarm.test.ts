@@ -6,7 +6,8 @@ import { expectExit, startHost } from './host.ts';
 
 /** host-1 and host-2 are in the new Swarm. host-3 has not returned. */
 async function startNewSwarm() {
-  const { cluster, call } = await startHost();
+  const { cluster, call, useInstalledJq } = await startHost();
+  useInstalledJq();
   for (const host of cluster.hosts.slice(0, 2)) host.cohort.member_id = `new-${host.id}`;
   cluster.docker['node ls'] = 'new-host-1\nnew-host-2';
   return { cluster, restore: () => call('start', 'restore_database_services') };

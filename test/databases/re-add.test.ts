@@ -28,7 +28,8 @@ async function replaceHost2(
 }
 
 test('adds the node and its service to the current spec, from the most complete survivor', async () => {
-  const { cluster, reAdd } = await replaceHost2();
+  const { cluster, reAdd, useInstalledJq } = await replaceHost2();
+  useInstalledJq();
   Object.assign(cluster.database.spec, {
     postgresql_conf: { work_mem: '16MB' },
     restore_config: {},

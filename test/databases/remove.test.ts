@@ -187,7 +187,8 @@ test('waits for the replica of a lost primary to be promoted', async () => {
 });
 
 test('survivors that differ need confirmation, and verification repeats the repair', async () => {
-  const { cluster, remove, call } = await loseHost2();
+  const { cluster, remove, call, useInstalledJq } = await loseHost2();
+  useInstalledJq();
   cluster.progress.n3 = { n2: 1000 };
   const finding = /n3 is the most complete copy of n2 .* n1 is 100 bytes of WAL behind/u;
   expectExit(await remove('--accept-divergence', 'db11'), 78, finding, 'table-repair');
