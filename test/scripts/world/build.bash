@@ -4,7 +4,7 @@
 # Creates an empty world. The other functions need state.bash and the model.
 create_world() {
   mkdir -p "${WORLD}"/{disk,run,pending,faults,processes,tmp} \
-    "${WORLD}"/state/{host,service,node,network,database-service,record,members,database,job,job-end,names,recovered} \
+    "${WORLD}"/state/{host,service,node,network,database-service,record,members,database,job,names,recovered} \
     "${WORLD}"/state/{users,keys}/old
   : >"${WORLD}/journal"
   printf '0\n' >"${WORLD}/count"

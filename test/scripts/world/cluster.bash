@@ -79,7 +79,7 @@ find_process() {
     for url in "${urls[@]}"; do
       case "${url#*://}" in
         "${authority}" | "0.0.0.0:${authority##*:}" | "[::]:${authority##*:}") return 0 ;;
-        *) if is "names/${authority%:*}" "$(sed -E 's|.*//(.*):.*|\1|' <<<"${url}")"; then return 0; fi ;;
+        *) ;;
       esac
     done
   done

@@ -10,12 +10,6 @@ bundle_of() {
   printf '%s\n' "${folder}"
 }
 
-# script_of ROLE [SUBJECT]: the path of that script in the bundle.
-script_of() {
-  jq -r --arg role "$1" --arg subject "${2:-}" '.scripts
-    | map(select(.role == $role and ($subject == "" or .subject == $subject)))[0].path' "${plan}"
-}
-
 # way_to BUNDLE/SCRIPT prints the scripts that run before it. An if-needed script replaces its host's reattachment.
 way_to() {
   jq -r --arg path "${1#"${bundle}/"}" '

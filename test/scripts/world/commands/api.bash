@@ -15,8 +15,7 @@ serve_api() {
   if is "host/${AT}/cp" noquorum || ! has_leader "${CLUSTER}"; then time_out; fi
   if [[ "${GENERATION}" == 0.6 && "${ROUTE}" =~ ^/v1/(hosts/.*/)?tasks ]]; then reply_recorded 404 no-such-page; fi
   case "${METHOD} ${ROUTE}" in
-    'GET /v1/hosts') reply_hosts '' ;;
-    'GET /v1/cluster') reply_hosts '"id":"0a8116e3-4f10-4a03-88f8-206be21cf6e5","status":{"state":"available"},' ;;
+    'GET /v1/hosts') reply_hosts ;;
     'GET /v1/cluster/join-token') reply_join_token ;;
     'POST /v1/cluster/join') reply_recorded 409 already-initialised ;;
     'GET '*/tasks) reply_jobs "${parts[3]:-}" ;;
@@ -71,7 +70,7 @@ is_reporting() {
 }
 
 reply_hosts() {
-  local other_fields="$1" host mode address node seen state orchestrator entries=''
+  local host mode address node seen state orchestrator entries=''
   take orchestrator orchestrator
   for host in "${STATE_DIR}"/record/*; do
     host="${host##*/}" seen="${CLOCK}" state=healthy
@@ -85,7 +84,7 @@ reply_hosts() {
       UPDATED "${TIMESTAMP}"
     entries+="${entries:+,}${JSON}"
   done
-  reply 200 "{${other_fields}\"hosts\":[${entries}]}"
+  reply 200 "{\"hosts\":[${entries}]}"
 }
 
 reply_join_token() {
@@ -118,11 +117,10 @@ reply_databases() {
 }
 
 describe_job() {
-  local job="$1" field type scope entity status created error
-  for field in type scope entity status created error; do take "${field}" "job/${job}/${field}"; done
+  local job="$1" field type scope entity status created
+  for field in type scope entity status created; do take "${field}" "job/${job}/${field}"; done
   format_time "${created}"
   fill_recording "job-${scope}" ENTITY "${entity}" TASK "${job}" TYPE "${type}" STATUS "${status}" CREATED "${TIMESTAMP}"
-  if [[ "${status}" == failed ]]; then JSON="${JSON%\}},\"error\":\"${error}\"}"; fi
 }
 
 reply_job() {

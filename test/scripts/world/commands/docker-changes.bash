@@ -31,7 +31,6 @@ change_swarm() {
 }
 
 init_swarm() {
-  local node
   [[ " $* " =~ \ --advertise-addr[\ =]([^ ]+) ]] || unsupported "swarm init $*"
   if [[ -e "${STATE_DIR}/names/${BASH_REMATCH[1]}" ]]; then
     daemon_error 'advertise address must be a non-zero IP address or network interface (with optional port number)'
@@ -43,8 +42,6 @@ init_swarm() {
   fi
   [[ "${SWARM}" == inactive ]] || daemon_error 'This node is already part of a swarm.'
   create_swarm "${WORLD_HOST}"
-  take node "host/${WORLD_HOST}/node"
-  if [[ " $* " == *' --availability drain '* ]]; then put "node/${node}/availability" drain; fi
   printf 'To add a worker to this swarm, run: docker swarm join --token SWMTKN-1-worldworker-0s3cr3t\n'
 }
 

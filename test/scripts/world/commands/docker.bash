@@ -85,7 +85,7 @@ take_swarm_address() {
 }
 
 print_info() {
-  local state=active control=false error='' cluster='' managers='' swarm host node root version more
+  local state=active control=false error='' cluster='' managers='' swarm host node version more
   [[ "${FORMAT}" == '{{json .}}' ]] || unsupported "info --format ${FORMAT}"
   take swarm "host/${WORLD_HOST}/swarm-id"
   case "${SWARM}" in
@@ -115,12 +115,10 @@ print_info() {
   for host in ${more}; do managers+="${managers:+,}{\"NodeID\":\"nd${host//[^0-9]/}\",\"Addr\":\"${host}\"}"; done
   managers="${managers:+[${managers}]}"
   take node "host/${WORLD_HOST}/node"
-  take error "host/${WORLD_HOST}/swarm-error" "${error}"
-  take root docker-root /var/lib/docker
   take version docker-version 20.10.24
   take_swarm_address "${WORLD_HOST}"
   printf '{"Name":"%s","ServerVersion":"%s","DockerRootDir":"%s","Swarm":{"NodeID":"%s","NodeAddr":"%s",' \
-    "${WORLD_HOST}" "${version}" "${root}" "${node}" "${node:+${ADDRESS}}"
+    "${WORLD_HOST}" "${version}" /var/lib/docker "${node}" "${node:+${ADDRESS}}"
   printf '"LocalNodeState":"%s","ControlAvailable":%s,"Error":"%s","RemoteManagers":%s%s}}\n' \
     "${state}" "${control}" "${error}" "${managers:-null}" "${cluster}"
 }

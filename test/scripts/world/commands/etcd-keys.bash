@@ -7,7 +7,7 @@ find_key_file() {
   if [[ "$1" == plan-recovery ]]; then KEY_FILE="${STATE_DIR}/recovered/${CLUSTER}"; fi
 }
 
-# Sets KEYS. The state new-record names a host or database that is newer than every snapshot.
+# Sets KEYS.
 list_keys() {
   local root file id
   take root key-root
@@ -15,7 +15,6 @@ list_keys() {
   KEYS=()
   for file in "${STATE_DIR}"/{database,record,"keys/${CLUSTER}"}/*; do
     id="${file##*/}" id="${id%.json}"
-    if [[ "${LISTENER}" == process ]] && is new-record "${id}"; then continue; fi
     case "${file#"${STATE_DIR}/"}" in
       database/*) KEYS+=("${root}"/{database_specs,databases,resource_state}/"${id}") ;;
       record/*) KEYS+=("${root}/hosts/${id}") ;;

@@ -24,7 +24,6 @@ respond() {
     'stop --no-block') queue_stop ;;
     'stop '*) stop_unit "${host}" ;;
     'kill '*) kill_unit ;;
-    'start --no-block') event 1 unit-start "${host}" ;;
     'start '*) start_unit "${host}" ;;
     *) unsupported "$*" ;;
   esac

@@ -103,9 +103,8 @@ create_job() {
   event 1 job "${JOB}"
 }
 
-# job-end/TYPE decides how jobs end: completed (the default), `failed MESSAGE` or hang.
 advance_job() {
-  local job="$1" type entity outcome
+  local job="$1" type entity
   if is "job/${job}/status" pending; then
     put "job/${job}/status" running
     event 1 job "${job}"
@@ -113,16 +112,8 @@ advance_job() {
   fi
   take type "job/${job}/type"
   take entity "job/${job}/entity"
-  take outcome "job-end/${type}" completed
-  if [[ "${outcome}" == hang ]]; then return 0; fi
-  put "job/${job}/status" "${outcome%% *}"
-  put "job/${job}/error" "${outcome#* }"
-  case "${type} ${outcome}" in
-    'remove_host completed') remove_host_record "${entity}" ;;
-    'update completed') deploy_database "${entity}" ;;
-    'update '*) edit_database "${entity}" '.state = "failed"' ;;
-    *) ;;
-  esac
+  put "job/${job}/status" completed
+  if [[ "${type}" == update ]]; then deploy_database "${entity}"; else remove_host_record "${entity}"; fi
 }
 
 # Makes the instances, their data and their Swarm services match the spec.

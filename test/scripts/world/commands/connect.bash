@@ -1,0 +1,21 @@
+# shellcheck shell=bash
+# Stands in for bash's /dev/tcp. The address is in the command, or in its last two arguments.
+
+is_mutation() { false; }
+
+respond() {
+  load cluster
+  if [[ "$*" =~ /dev/tcp/([0-9a-z.:-]+)/([0-9]+) ]]; then
+    connect "${BASH_REMATCH[1]}:${BASH_REMATCH[2]}"
+  else
+    connect "${*: -2:1}:${*: -1}"
+  fi
+  case "${LISTENER}" in
+    unreachable) return 124 ;;
+    closed)
+      printf 'bash: connect: Connection refused\n' >&2
+      return 1
+      ;;
+    *) ;;
+  esac
+}

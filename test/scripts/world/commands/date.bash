@@ -1,0 +1,9 @@
+# shellcheck shell=bash
+# date reads the world's clock.
+
+is_mutation() { false; }
+
+respond() {
+  if [[ " $*" =~ \ (-u?d|-r|--date|--reference) ]]; then exec date "$@"; fi
+  if [[ "$*" == +%s ]]; then printf '%s\n' "${CLOCK}"; else exec date -d "@${CLOCK}" "$@"; fi
+}
