@@ -103,7 +103,8 @@ summarize_samples() {
 sample_databases() {
   local samples_file="${SCRATCH}/database-samples" started now rows summary waiting reported=''
   local -r interval=5 # The Control Plane refreshes an instance's status this often.
-  local -r grace=90   # Lets a database that recovered just before the deadline collect its samples.
+  # A database that looks healthy at the deadline may finish its samples, however slow the API is.
+  local extra_samples=12
   : >"${samples_file}"
   started=$(get_uptime)
   while true; do
@@ -113,7 +114,7 @@ sample_databases() {
       summary=$(summarize_samples <"${samples_file}")
       waiting=$(jq -r --argjson left "$((started + DEADLINE_FRESH - now))" \
         'map(select(.unconfirmed or (.problems != [] and $left > 0)).id) | join(", ")' <<<"${summary}")
-      if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH + grace)); then break; fi
+      if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH && extra_samples-- == 0)); then break; fi
       [[ "${waiting}" == "${reported}" ]] || info "Watching the instances and subscriptions of ${waiting}"
       reported="${waiting}"
     elif ((now - started >= DEADLINE_FRESH)); then
