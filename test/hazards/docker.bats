@@ -52,7 +52,7 @@ survives_timeouts() {
   mkdir "${WORLD}/busy"
   run_script "$1" --apply "${OPTIONS_FOR[@]}"
   # A script may give up, but only with the status that means "run it again".
-  while [[ "${status}" == 75 && "$((tries += 1))" -lt 8 ]]; do run_script "$1" --apply "${OPTIONS_FOR[@]}"; done
+  while [[ "${status}" == 75 && "$((tries += 1))" -lt 20 ]]; do run_script "$1" --apply "${OPTIONS_FOR[@]}"; done
   assert_ended 0
   assert_sound
 }

@@ -53,3 +53,9 @@ load case
   refute_line --partial 'shellcheck'
   assert_not_ran '(docker|curl|etcd)'
 }
+
+@test "an etcd request that times out is named, and counts as a temporary failure" {
+  world_before "${verify}"
+  fault 'etcdctl *member list' hang
+  refused 75 'etcdctl member list failed' "${verify}"
+}
