@@ -20,10 +20,12 @@ const workspace = resolve('.cache/guards/repository');
 const outOfScope =
   /backup|rehears|timer|snapshot|database|remove|re-add|triage|watch|review|systemd|client-restart/u;
 
+/** The systemd functions are traced too, because guards that are in scope end in them. */
 function readTemplates() {
   return fs
     .readdirSync('templates', { recursive: true, encoding: 'utf8' })
-    .filter((file) => /\.sh(\.hbs)?$/u.test(file) && !outOfScope.test(file))
+    .filter((file) => /\.sh(\.hbs)?$/u.test(file))
+    .filter((file) => file.startsWith('functions/systemd/') || !outOfScope.test(file))
     .sort()
     .map((file) => {
       const source = fs.readFileSync(join('templates', file), 'utf8');
@@ -32,7 +34,9 @@ function readTemplates() {
 }
 
 export function listGuards(): readonly string[] {
-  return readTemplates().flatMap(({ guards }) => guards.map(({ id }) => id));
+  return readTemplates()
+    .filter(({ file }) => !outOfScope.test(file))
+    .flatMap(({ guards }) => guards.map(({ id }) => id));
 }
 
 /** Drops the worlds of earlier runs if anything that they were built from has changed. */
