@@ -88,6 +88,7 @@ for (const scenario of selected) {
     await saveJournals(scenario, state);
   }
   await clearLane(state);
+  await interrupted;
 }
 await cleanUp(state);
 console.log(`systemd: ${selected.length - failed} passed, ${failed} failed`);
