@@ -13,7 +13,7 @@ const readOnlyCommands = new Set(
 /** The read-only uses of other commands. */
 const readOnlyUses = [
   /^docker(_once)? (info|ps|inspect|(node|service|network|volume) (ls|inspect|ps))\b/u,
-  /^etcdctl(_within \S+)? (get|member list|alarm list|endpoint)\b/u,
+  /^etcdctl(_within (\S+|\$\(\(.*\)\)))? (get|member list|alarm list|endpoint)\b/u,
   /^etcdutl snapshot status\b/u,
   /^systemctl (show|cat|is-\w+)\b/u,
   /^ip -o (route get|address$)/u,
@@ -56,7 +56,7 @@ const unlogged = [
   /^(run_api_task|create_swarm_object): \w+_request /u, // they log their requests, and need the response
   /^take_first_backup: bash /u, // that script logs for itself
   /^record_database_state: > \S+\.new$/u, // a draft, which `run` renames
-  /^write_archive: sync /u,
+  /^create_backup: sync /u,
 ];
 
 /** Strips `run`, `command` and time limits from a command. */
