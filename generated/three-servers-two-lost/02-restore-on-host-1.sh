@@ -93,7 +93,7 @@ stage_restored_data() {
   # Bump the revision, so that no watcher sees it go backwards.
   restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${RECOVERY_ID}" --bump-revision 1000000000 --mark-compacted
   set_owner "${staging}"
-  run sync -f -- "${staging}"
+  run find "${staging}" -exec sync -- '{}' +
   run mv -T -- "${staging}" "${RUN_DIR}/new"
 }
 

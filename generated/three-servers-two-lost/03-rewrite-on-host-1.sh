@@ -387,11 +387,12 @@ probe_temporary_etcd() {
     echo exited
   elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
     echo starting
-  elif error=$(etcdctl_within 8 get plan-recovery 2>&1); then
+  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
     echo ready
   elif is_login_denied "${error}"; then
     echo denied
   else
+    debug "${error}"
     echo unknown
   fi
 }

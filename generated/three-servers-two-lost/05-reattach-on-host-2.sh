@@ -449,6 +449,11 @@ list_stopped_instances() {
     | unique[]'
 }
 
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
 # Prints the databases that are deployed but unknown to the Control Plane.
 list_unknown_databases() {
   local known deployed
@@ -1119,7 +1124,7 @@ repin_database_services() {
 restore_database() {
   local database="$1" nodes="$2"
   local resources stopped networks services requests kind name body
-  resources=$(get_database_resources "${database}")
+  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
   [[ "${resources}" != '{}' ]] || return 0
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker network ls --format '{{.Name}}')

@@ -337,6 +337,11 @@ get_removal_record() {
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
 
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
 # Prints the databases that are deployed but unknown to the Control Plane.
 list_unknown_databases() {
   local known deployed
@@ -478,7 +483,8 @@ summarize_samples() {
 sample_databases() {
   local samples_file="${SCRATCH}/database-samples" started now rows summary waiting reported=''
   local -r interval=5 # The Control Plane refreshes an instance's status this often.
-  local -r grace=90   # Lets a database that recovered just before the deadline collect its samples.
+  # A database that looks healthy at the deadline may finish its samples, however slow the API is.
+  local extra_samples=12
   : >"${samples_file}"
   started=$(get_uptime)
   while true; do
@@ -488,7 +494,7 @@ sample_databases() {
       summary=$(summarize_samples <"${samples_file}")
       waiting=$(jq -r --argjson left "$((started + DEADLINE_FRESH - now))" \
         'map(select(.unconfirmed or (.problems != [] and $left > 0)).id) | join(", ")' <<<"${summary}")
-      if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH + grace)); then break; fi
+      if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH && extra_samples-- == 0)); then break; fi
       [[ "${waiting}" == "${reported}" ]] || info "Watching the instances and subscriptions of ${waiting}"
       reported="${waiting}"
     elif ((now - started >= DEADLINE_FRESH)); then
@@ -1140,7 +1146,7 @@ repin_database_services() {
 restore_database() {
   local database="$1" nodes="$2"
   local resources stopped networks services requests kind name body
-  resources=$(get_database_resources "${database}")
+  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
   [[ "${resources}" != '{}' ]] || return 0
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker network ls --format '{{.Name}}')

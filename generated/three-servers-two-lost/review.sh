@@ -10,6 +10,7 @@
 IFS= read -r first_line <"$0"                                                                          #
 [[ "${first_line}" != *$'\r' ]] || { echo 'ERROR: this file has Windows line endings' >&2 && exit 2; } #
 set -euo pipefail
+export LC_ALL=C
 shopt -s globstar dotglob nullglob
 
 declare -A LISTED=()

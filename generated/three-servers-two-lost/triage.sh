@@ -1052,12 +1052,14 @@ get_local_endpoint() {
 
 # Prints the earliest expiry of the given certificates, in epoch seconds. Fails if any is unreadable.
 get_earliest_expiry() {
-  local file not_after month day clock year expiry earliest=''
+  local file not_after month day clock year timestamp expiry earliest=''
+  local -A months=([Jan]=1 [Feb]=2 [Mar]=3 [Apr]=4 [May]=5 [Jun]=6 [Jul]=7 [Aug]=8 [Sep]=9 [Oct]=10 [Nov]=11 [Dec]=12)
   for file in "$@"; do
     not_after=$(openssl x509 -noout -enddate -in "${file}" 2>/dev/null) || return
-    # Reordered as in RFC 5322, which every implementation of date accepts.
+    # Converted to ISO 8601, because the date of uutils does not read openssl's format.
     read -r month day clock year _ <<<"${not_after#notAfter=}"
-    expiry=$(date -u -d "${day} ${month} ${year} ${clock} +0000" +%s) || return
+    printf -v timestamp '%s-%02d-%02dT%sZ' "${year}" "${months["${month}"]}" "${day#0}" "${clock}"
+    expiry=$(date -u -d "${timestamp}" +%s) || return
     if [[ -z "${earliest}" ]] || ((expiry < earliest)); then
       earliest="${expiry}"
     fi

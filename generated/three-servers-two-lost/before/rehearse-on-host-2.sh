@@ -659,11 +659,12 @@ probe_temporary_etcd() {
     echo exited
   elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
     echo starting
-  elif error=$(etcdctl_within 8 get plan-recovery 2>&1); then
+  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
     echo ready
   elif is_login_denied "${error}"; then
     echo denied
   else
+    debug "${error}"
     echo unknown
   fi
 }
@@ -959,13 +960,16 @@ load_live_keys() {
 
 # Runs phase 1's checks on the archive. From here on, etcd and etcdctl use only the archive's credentials.
 verify_rehearsed_backup() {
-  local missing
+  local missing voter
   run renice -n 10 -p "$$" || true
   run ionice -c 3 -p "$$" || true
   LIVE_REVISION=$(get_current_revision)
   SOURCE='backup' CREDENTIALS_DIR=''
   load_backup
   if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
+  for voter in ${BACKUP_VOTERS}; do
+    if ! is_one_of "${voter}" "${SERVERS[@]}"; then fail_rehearsal "lists the unknown server ${voter}"; fi
+  done
   missing=$(jq -r .missing "${CREDENTIALS_DIR}/manifest.json")
   require_complete_backup "${missing}"
   require_service_in_backup "${CREDENTIALS_DIR}"

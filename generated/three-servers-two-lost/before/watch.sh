@@ -45,7 +45,7 @@ main() {
     *) exit_unknown "unknown argument $*. See watch.sh --help" ;;
   esac
   enter_own_data_dir
-  probe_cluster
+  load_cluster_state
   check_quorum
   check_membership
   check_storage
@@ -80,28 +80,36 @@ probe_health() {
   esac
 }
 
-# Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.
-# Each member is probed directly, because its peers count it as active for minutes after a power cut.
-probe_cluster() {
-  local row host mode client_url peer_url state members
-  local -a peer_urls=()
+# Prints the host, health, client URL and peer URL of every server address. Each member is probed directly, because
+# its peers count it as active for minutes after a power cut.
+probe_all_members() (
+  local row host mode client_url peer_url state
   for row in "${ENDPOINTS[@]}"; do
     read -r host mode _ _ _ client_url peer_url _ <<<"${row}"
-    if [[ "${mode}" == 'client' || "${HEALTH["${host}"]:-}" == 'healthy' ]]; then
-      continue
-    fi
-    state=$(probe_health "${client_url}")
-    if [[ "${state}" != 'down' || -z "${HEALTH["${host}"]:-}" ]]; then
+    if [[ "${mode}" == 'client' ]]; then continue; fi
+    state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}" &
+  done
+  wait
+)
+
+# Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.
+load_cluster_state() {
+  local results host state client_url peer_url members
+  local -a healthy_peers=() other_peers=()
+  local -A rank=([down]=0 [unknown]=1 ['no-leader']=2 [healthy]=3)
+  results=$(probe_all_members)
+  while read -r host state client_url peer_url; do
+    if ((${rank["${state}"]} >= ${rank["${HEALTH["${host}"]:-down}"]})); then
       HEALTH["${host}"]="${state}"
     fi
-    if [[ "${state}" == 'healthy' && (-z "${HEALTHY_URL}" || "${host}" == "${HOST}") ]]; then
-      HEALTHY_URL="${client_url}"
-      peer_urls=("${peer_url}" "${peer_urls[@]}")
+    if [[ "${state}" == 'healthy' ]]; then
+      healthy_peers+=("${peer_url}")
+      if [[ -z "${HEALTHY_URL}" || "${host}" == "${HOST}" ]]; then HEALTHY_URL="${client_url}"; fi
     else
-      peer_urls+=("${peer_url}")
+      other_peers+=("${peer_url}")
     fi
-  done
-  for peer_url in "${peer_urls[@]}"; do
+  done <<<"${results}"
+  for peer_url in "${healthy_peers[@]}" "${other_peers[@]}"; do
     if members=$(fetch_from_member "${peer_url}/members") && [[ "${members}" == '[{'*'}]' ]]; then
       load_member_list "${members}"
       return
@@ -247,12 +255,14 @@ enter_own_data_dir() {
 
 # Prints the earliest expiry of the given certificates, in epoch seconds. Fails if any is unreadable.
 get_earliest_expiry() {
-  local file not_after month day clock year expiry earliest=''
+  local file not_after month day clock year timestamp expiry earliest=''
+  local -A months=([Jan]=1 [Feb]=2 [Mar]=3 [Apr]=4 [May]=5 [Jun]=6 [Jul]=7 [Aug]=8 [Sep]=9 [Oct]=10 [Nov]=11 [Dec]=12)
   for file in "$@"; do
     not_after=$(openssl x509 -noout -enddate -in "${file}" 2>/dev/null) || return
-    # Reordered as in RFC 5322, which every implementation of date accepts.
+    # Converted to ISO 8601, because the date of uutils does not read openssl's format.
     read -r month day clock year _ <<<"${not_after#notAfter=}"
-    expiry=$(date -u -d "${day} ${month} ${year} ${clock} +0000" +%s) || return
+    printf -v timestamp '%s-%02d-%02dT%sZ' "${year}" "${months["${month}"]}" "${day#0}" "${clock}"
+    expiry=$(date -u -d "${timestamp}" +%s) || return
     if [[ -z "${earliest}" ]] || ((expiry < earliest)); then
       earliest="${expiry}"
     fi

@@ -155,6 +155,15 @@ get_existing_parent() {
   printf '%s\n' "${path:-/}"
 }
 
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  sync -- "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  sync -- "${path%/*}"
+}
+
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
   api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
@@ -226,9 +235,16 @@ load_databases() {
     get_database "${database}" >"${directory}/database.json" \
       || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
     get_stored_value "/database_specs/${database}" \
-      | build_update_request "${directory}/database.json" >"${directory}/request.json"
-    get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json"
+      | build_update_request "${directory}/database.json" >"${directory}/request.json" \
+      || die_unreadable "${database}"
+    get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
+      || die_unreadable "${database}"
   done
+}
+
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
 
 # Turns the API's response into an update request. GET omits secrets and rounds 8589934592 bytes to 8.6GB,
@@ -273,22 +289,37 @@ require_valid_update() {
   fi
 }
 
+# An update can outlast the script, so its task is noted on disk and the next run waits for the same one.
 update_database() {
   local database="$1" query="$2" request_file="$3"
-  local entry key
-  # No API call cancels an operation that waits for a lost host, but a failed database accepts a new one.
+  local note_file="${RUN_DIR}/update-${database}" operation="${SELF##*/} ${query}" task='' noted_operation=''
   if is_listed "${database}" "${OPTIONS[--release]:-}"; then
-    entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
-    key="$(get_key_root)/databases/${database}"
-    run etcdctl put "${key}" <<<"${entry}"
+    release_database "${database}"
+  elif [[ -s "${note_file}" ]]; then
+    read -r task noted_operation <"${note_file}"
   fi
-  run_api_task POST "/v1/databases/${database}?${query}" "${request_file}"
+  if [[ "${noted_operation}" != "${operation}" ]]; then
+    task=$(run_api_task POST "/v1/databases/${database}?${query}" "${request_file}")
+    run write_file "${note_file}" <<<"${task} ${operation}"
+  fi
+  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}"
+  run rm -- "${note_file}"
+  require_completed_task "the update of ${database}"
 }
 
-# Sends a request and waits for the task that it starts. Most errors only show up in the task.
+# No API call cancels an operation that waits for a lost host, but a failed database accepts a new one.
+release_database() {
+  local database="$1"
+  local entry root
+  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
+  root=$(get_key_root)
+  run etcdctl put "${root}/databases/${database}" <<<"${entry}"
+}
+
+# Sends a request, and prints the id of the task that it starts, if any.
 run_api_task() {
   local method="$1" path="$2" request_file="${3:-/dev/null}"
-  local response_file="${SCRATCH}/task-response" status task task_path failure
+  local response_file="${SCRATCH}/task-response" status
   debug "run: ${method} ${RECOVERY_API}${path}"
   : >"${response_file}"
   # The Control Plane validates a spec on every host before it responds, which can take five minutes.
@@ -305,14 +336,24 @@ run_api_task() {
       ;;
     *) die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" 'fix the cause, then run this script again' ;;
   esac
+  jq -r '.task.task_id // empty' "${response_file}"
+}
 
-  task=$(jq -r '.task.task_id // empty' "${response_file}")
-  [[ -n "${task}" ]] || return 0 # Control Plane 0.6 removes a host without a task.
-  task_path="${path%%\?*}/tasks/${task}"
-  wait_for "${DEADLINE_TASK}" "task ${task}" finished probe_task "${task_path}" "${response_file}"
-  failure=$(jq -r 'select(.status != "completed") | "\(.status): \(.error // "no reason given")"' "${response_file}")
+wait_for_task() {
+  local subject="$1" path="$2"
+  if ! poll_until "${DEADLINE_TASK}" "${subject}" finished probe_task "${path}" "${SCRATCH}/task.json"; then
+    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
+      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, add --release DATABASE"
+  fi
+}
+
+# Checks the task that wait_for_task saw finish. Most errors only show up there.
+require_completed_task() {
+  local subject="$1"
+  local failure
+  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
   if [[ -n "${failure}" ]]; then
-    die 1 "${method} ${path} ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
+    die 1 "${subject} failed: ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
   fi
 }
 
@@ -494,7 +535,7 @@ plan_removals() {
       | map(select(IN($gone[]))) | unique | join(",")' "${SCRATCH}/hosts.json" "${directory}/database.json")
     [[ -n "${hosts}" ]] || continue
     # If this host is a new machine, its own missing instances would make the update fail.
-    lost=$(list_lost_instances "${database}")
+    lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
     [[ -z "${lost}" ]] || require_all_instances_lost "${database}" "${lost}"
     plan_removal "${database}" "${hosts}${lost:+,${HOST}}" 'add --also'
     REMOVALS+=("${database}")
@@ -614,8 +655,13 @@ add_repair_note() {
 # Also removes the etcd member that a failed join left behind.
 remove_host_entry() {
   local host="$1"
-  local member_ids member_id
-  run_api_task DELETE "/v1/hosts/${host}"
+  local member_ids member_id state task=''
+  state=$(probe_host_entry "${host}")
+  [[ "${state}" == 'absent' ]] || task=$(run_api_task DELETE "/v1/hosts/${host}")
+  if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
+    wait_for_task "the removal of ${host}" "/v1/hosts/${host}/tasks/${task}"
+    require_completed_task "the removal of ${host}"
+  fi
   wait_for "${DEADLINE_TASK}" "${host} to leave the host list" absent probe_host_entry "${host}"
   member_ids=$(get_members_of "${host}" | awk '{ print $1 }')
   for member_id in ${member_ids}; do
