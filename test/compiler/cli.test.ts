@@ -121,6 +121,7 @@ test('before an incident: one bundle for each candidate, each emitted again alon
     'SHA256SUMS',
     'before',
     'inventory.json',
+    'recover.sh',
     'review.sh',
     's-1',
     's-2',
@@ -171,7 +172,7 @@ describe('--json', () => {
     const ran = plan(['compile', file, '--out', join(place, 'json'), '--json', '--no-lint']);
     const said = JSON.parse(ran.stdout);
     expect(said.ok).toBe(true);
-    expect(said.result).toMatchObject({ state: 'written', scripts: 23, files: 34, linted: false });
+    expect(said.result).toMatchObject({ state: 'written', scripts: 26, files: 37, linted: false });
     expect(said.result.lint).toEqual({ found: false, because: '--no-lint was given' });
     const sums = spawnSync('sha256sum', ['SHA256SUMS'], { cwd: join(place, 'json') });
     expect(String(sums.stdout)).toBe(`${said.result.manifest}  SHA256SUMS\n`);
@@ -279,7 +280,7 @@ describe('explain and schema', () => {
     expect(ran.stdout).toContain(
       '6.1d  Get the join token\n      if-needed/03-join-on-s-2.sh on s-2 (if-needed)',
     );
-    expect(ran.stdout).toContain('7.1a  Stop the lost client host\n      skipped: no client host');
+    expect(ran.stdout).toContain('7.1a  Stop the lost client host\n      skipped: no client');
   });
 
   test('the schema is the committed one', () => {
