@@ -18,23 +18,37 @@ export function parseLog(text: string): readonly Entry[] {
   let recovery = findRecovery(text) ?? { plan: '', incident: 1 };
   return splitRuns(text).flatMap((run, index): readonly Entry[] => {
     const { script, host, time, messages, end } = run;
-    const collect = (pattern: RegExp) => messages.flatMap((message) => pattern.exec(message)?.[1] ?? []);
-    recovery = findRecovery(messages.filter((message) => !message.endsWith('/superseded')).join('\n')) ?? recovery;
+    const collect = (pattern: RegExp) =>
+      messages.flatMap((message) => pattern.exec(message)?.[1] ?? []);
+    recovery =
+      findRecovery(messages.filter((message) => !message.endsWith('/superseded')).join('\n')) ??
+      recovery;
     const common = { ...recovery, script, host, run: `${time} ${index}`, login: '' };
-    const start = { ...common, event: 'start', time, sha256: '', arguments: run.arguments.split(' ') } as const;
-    if (end === undefined) return [start];
-    const fenced = [run.arguments, ...collect(/^Confirmed: (.*)/u)].join(' ').matchAll(/--fenced[ =](\S+)/gu);
-    return [start, {
+    const start = {
       ...common,
-      ...end,
-      event: 'end',
-      seconds: (Date.parse(end.time) - Date.parse(time)) / 1000,
-      changes: collect(/^run: (.*)/u).length,
-      step: collect(/^== (\d\.\w+)/u).at(-1) ?? '',
-      // plan/4 scripts wrote "Left out".
-      loss: collect(/^(?:Data loss|Left out): (.*)/u).join('; '),
-      fenced: [...new Set([...fenced].flatMap(([, hosts = '']) => hosts.split(',')))].join(' '),
-    }];
+      event: 'start',
+      time,
+      sha256: '',
+      arguments: run.arguments.split(' '),
+    } as const;
+    if (end === undefined) return [start];
+    const fenced = [run.arguments, ...collect(/^Confirmed: (.*)/u)]
+      .join(' ')
+      .matchAll(/--fenced[ =](\S+)/gu);
+    return [
+      start,
+      {
+        ...common,
+        ...end,
+        event: 'end',
+        seconds: (Date.parse(end.time) - Date.parse(time)) / 1000,
+        changes: collect(/^run: (.*)/u).length,
+        step: collect(/^== (\d\.\w+)/u).at(-1) ?? '',
+        // plan/4 scripts wrote "Left out".
+        loss: collect(/^(?:Data loss|Left out): (.*)/u).join('; '),
+        fenced: [...new Set([...fenced].flatMap(([, hosts = '']) => hosts.split(',')))].join(' '),
+      },
+    ];
   });
 }
 
@@ -46,7 +60,8 @@ function splitRuns(text: string): readonly LoggedRun[] {
     const time = `${day}T${clock}`;
     if (Number.isNaN(Date.parse(time))) continue;
     const args = /^All checks passed: (.*)/u.exec(message)?.[1];
-    const run: LoggedRun | undefined = args === undefined ? open.get(script) : { script, host, time, arguments: args, messages: [] };
+    const run: LoggedRun | undefined =
+      args === undefined ? open.get(script) : { script, host, time, arguments: args, messages: [] };
     if (run === undefined) continue;
     if (args !== undefined) {
       runs.push(run);

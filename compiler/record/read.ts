@@ -1,10 +1,10 @@
 // Reads a host's log, or the record.jsonl that plan/3 scripts wrote.
 
 import * as z from 'zod';
-import { parseLog } from './log.ts';
 import type { ValueOf } from '../cluster/hosts.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { tryParseJson } from '../util/objects.ts';
+import { parseLog } from './log.ts';
 
 /** `run` pairs the start of a run with its end. */
 const common = {
@@ -64,7 +64,6 @@ export function readRecord(
     diagnostics.push(unreadable(file, 1, false));
   return { entries, diagnostics };
 }
-
 
 function unreadable(file: string, line: number, cut: boolean): Diagnostic {
   return createDiagnostic(cut ? 'RCD002' : 'RCD001', [file, { line, column: 1 }], {

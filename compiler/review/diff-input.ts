@@ -71,9 +71,9 @@ function sideOfBundle(bundle: OpenBundle): DiffInput | readonly Diagnostic[] {
       scripts.set(path, () => readRecoveryScript(bundle, path));
     }
     // Hash the file itself, which may not match SHA256SUMS.
-if (!scripts.has(path) && exists(place)) {
-files.set(path, isFile(place) ? sha256(readFileSync(place)) : 'not a regular file');
-}
+    if (!scripts.has(path) && exists(place)) {
+      files.set(path, isFile(place) ? sha256(readFileSync(place)) : 'not a regular file');
+    }
   }
   if (refused.length > 0) return refused;
   const hosts = new Map([...plans].flatMap(([folder, plan]) => [...mapScriptHosts(plan, folder)]));

@@ -142,26 +142,31 @@ test('the log of a host: runs with their options, changes and ends; an interrupt
 });
 
 test('a log with two incidents, an overlapping backup and an interactive confirmation', () => {
-const directory = 'plan-recovery/acme-a-0123456789ab';
-const log = [
-['snapshot', 'All checks passed: --apply'],
-['01-prepare', 'All checks passed: --apply'],
-['snapshot', 'exit status 69'],
-['01-prepare', `run: mkdir -p -- ${directory}-1`],
-['01-prepare', 'exit status 69'],
-['01-prepare', 'All checks passed: --apply'],
-['01-prepare', 'Confirmed: --fenced b,c'],
-['01-prepare', '== 1.1, 1.2 Save a snapshot'],
-['01-prepare', `run: touch -- ${directory}-1/superseded`],
-['01-prepare', `run: mkdir -p -- ${directory}-2`],
-['01-prepare', 'Data loss: any change after revision 7'],
-['01-prepare', 'exit status 0'],
-].map(([script, message], index) => `2026-01-01 05:30:${10 + index}+0530  ${script}-on-a.sh  ${message}\n`);
-const result = buildTimeline(readRecord(log.join(''), 'log').entries);
-expect(result).toMatchObject({
-runs: [{ seconds: 2 }, { incident: 1, seconds: 3 }, { incident: 2, step: '1.1', changes: 2 }],
-losses: [{ text: 'any change after revision 7' }], confirmations: [{ text: 'b c' }] });
-expect(formatTimeline(result)).toContain('- From 2026-01-01T00:00:11Z');
-expect(formatTimeline(result)).toContain('- 2 runs in 1 session\n');
-expect(formatTimeline(result)).toContain('| exit status 69 |');
+  const directory = 'plan-recovery/acme-a-0123456789ab';
+  const log = [
+    ['snapshot', 'All checks passed: --apply'],
+    ['01-prepare', 'All checks passed: --apply'],
+    ['snapshot', 'exit status 69'],
+    ['01-prepare', `run: mkdir -p -- ${directory}-1`],
+    ['01-prepare', 'exit status 69'],
+    ['01-prepare', 'All checks passed: --apply'],
+    ['01-prepare', 'Confirmed: --fenced b,c'],
+    ['01-prepare', '== 1.1, 1.2 Save a snapshot'],
+    ['01-prepare', `run: touch -- ${directory}-1/superseded`],
+    ['01-prepare', `run: mkdir -p -- ${directory}-2`],
+    ['01-prepare', 'Data loss: any change after revision 7'],
+    ['01-prepare', 'exit status 0'],
+  ].map(
+    ([script, message], index) =>
+      `2026-01-01 05:30:${10 + index}+0530  ${script}-on-a.sh  ${message}\n`,
+  );
+  const result = buildTimeline(readRecord(log.join(''), 'log').entries);
+  expect(result).toMatchObject({
+    runs: [{ seconds: 2 }, { incident: 1, seconds: 3 }, { incident: 2, step: '1.1', changes: 2 }],
+    losses: [{ text: 'any change after revision 7' }],
+    confirmations: [{ text: 'b c' }],
+  });
+  expect(formatTimeline(result)).toContain('- From 2026-01-01T00:00:11Z');
+  expect(formatTimeline(result)).toContain('- 2 runs in 1 session\n');
+  expect(formatTimeline(result)).toContain('| exit status 69 |');
 });
