@@ -172,7 +172,7 @@ describe('the archives', () => {
     rmSync(join(on, 's-2/recover.sh'));
     expect(review().stdout).toContain('DIFFERS: s-2/recover.sh, missing');
     rmSync(join(on, 's-1/plan.json'));
-    expect(review().stdout).toContain('DIFFERS: s-1/plan.json, the file');
+    expect(review().stdout).toContain('DIFFERS: s-1/plan.json, missing');
   });
 
   // The sum is written down here: if it changes, new archives differ from those of older releases.
