@@ -94,9 +94,10 @@ get_snapshot_facts() {
   size=$(stat -L -c %s -- "${file}") || return
   # The cluster's join token starts with the fingerprint of its CA.
   token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
+  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
   timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
     | jq --argjson size "${size}" --arg ca "${token:7:64}" \
-      '{revision, keys: .totalKey, storageVersion: (.version // "3.5"), $size, $ca}'
+      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
 }
 
 # Removes the oldest backups beyond a number, or beyond a percentage of their disk. The newest one and the newest
