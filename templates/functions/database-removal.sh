@@ -180,6 +180,7 @@ add_repair_note() {
 remove_host_entry() {
   local host="$1"
   local member_ids member_id state task=''
+  forget_finished_updates
   state=$(probe_host_entry "${host}")
   [[ "${state}" == 'absent' ]] || task=$(run_api_task DELETE "/v1/hosts/${host}")
   if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
