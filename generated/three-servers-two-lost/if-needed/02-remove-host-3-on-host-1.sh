@@ -307,6 +307,14 @@ update_database() {
   require_completed_task "the update of ${database}"
 }
 
+# An update that finished between two runs leaves its note, which would make a later one look finished too.
+forget_finished_updates() {
+  local note_file
+  for note_file in "${RUN_DIR}"/update-*; do
+    if grep -qsF " ${SELF##*/} " "${note_file}"; then run rm -- "${note_file}"; fi
+  done
+}
+
 # No API call cancels an operation that waits for a lost host, but a failed database accepts a new one.
 release_database() {
   local database="$1"
@@ -663,6 +671,7 @@ add_repair_note() {
 remove_host_entry() {
   local host="$1"
   local member_ids member_id state task=''
+  forget_finished_updates
   state=$(probe_host_entry "${host}")
   [[ "${state}" == 'absent' ]] || task=$(run_api_task DELETE "/v1/hosts/${host}")
   if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
