@@ -26,7 +26,8 @@ export async function createDatabase(cluster: Cluster, { id, nodes }: Database):
   };
   await runTask(cluster, id, 'POST', '/v1/databases', { id, spec });
   const table = 'CREATE TABLE IF NOT EXISTS writes (id uuid PRIMARY KEY)';
-  for (const node of nodes.slice(0, 1)) await query(cluster, node, table);
+  // Right after creation, DDL may not replicate yet.
+  for (const node of nodes) await query(cluster, node, table);
 }
 
 /** Sends a request that changes a database, and waits for its task to complete. */
