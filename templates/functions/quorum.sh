@@ -143,7 +143,7 @@ require_highest_revision() {
         "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} with its bundle; or, to give up those changes, power ${host} off and fence it"
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
     fi
   done
 }

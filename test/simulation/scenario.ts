@@ -170,7 +170,7 @@ export function createInventory(scenario: Scenario, recoveryHost: string): objec
       id,
       mode,
       addresses: [address.replace('#', String(index === 0 ? 1 : 9 + index))],
-      ...(declaresFates && { state: fate }),
+      ...(declaresFates && { state: id === recoveryHost ? 'alive' : fate }),
       ...(chance('path', 30) && { dataDirectory: "/srv/pg edge/o'brien" }),
       ...(chance('ports', 25) && { ports: { api: 3100 + index } }),
       ...(chance('machine id', 30) && { machineId: `6b1f0c52a9d84c0e9d3f27b41a5e8c0${index}` }),

@@ -30,6 +30,10 @@ export function getPlanConstants(plan: Plan): Constants {
     RECOVERY_API: apiUrl(api, recoveryHost),
     RECOVERY_ETCD: clientUrl(recoveryHost),
     RECOVERY_SWARM: swarmAddress(recoveryHost),
+    OTHER_BUNDLE_ADVICE:
+      recovery.chosen === 'each'
+        ? 'with its bundle, the directory named after it'
+        : 'with its bundle (to compile one, declare it "alive" and set recovery.host to it)',
     LOOPBACK_ETCD: 'https://127.0.0.1:32379',
     DOCKER_SOCKET: cluster.dockerSocket ?? '',
     STACK: cluster.stack,
