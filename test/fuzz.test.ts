@@ -14,11 +14,11 @@ import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
 import type { EmittedFile } from '../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../compiler/emit/templates.ts';
 import { parseInventory } from '../compiler/inventory/parse.ts';
+import { sha256 } from '../compiler/io/sha256.ts';
 import { buildPlans } from '../compiler/pipeline/compile.ts';
 import { planDigest, toCanonicalJson } from '../compiler/plan/digest.ts';
 import type { Plan } from '../compiler/plan/ir.ts';
 import { readPlan } from '../compiler/plan/read.ts';
-import { sha256 } from '../compiler/util/sha256.ts';
 import { inventoryText, type World } from './compiler/world.ts';
 import { fc } from './tools/property.ts';
 

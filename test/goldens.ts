@@ -41,7 +41,7 @@ const complete = 'three-servers-two-lost';
 
 /**
  * One example is committed in full. For the others only the main section of each script is kept (as
- * NAME.page), so that a change to a shared function shows up in one bundle.
+ * NAME.excerpt), so that a change to a shared function shows up in one bundle.
  */
 export async function committedOf(example: string): Promise<readonly EmittedFile[]> {
   const files = await bundleOf(example);
@@ -53,7 +53,7 @@ export async function committedOf(example: string): Promise<readonly EmittedFile
           path,
         ),
     )
-    .map((file) => (isScript(file.path) ? pageOf(file) : file));
+    .map((file) => (isScript(file.path) ? excerptScript(file) : file));
 }
 
 function isScript(path: string): boolean {
@@ -61,9 +61,9 @@ function isScript(path: string): boolean {
 }
 
 /** Cuts a script off before its shared functions. */
-function pageOf({ path, text }: EmittedFile): EmittedFile {
-  const page = getGeneratedSection(text).trimEnd();
-  return { path: path.replace(/\.sh$/u, '.page'), mode: 0o644, text: `${page}\n` };
+function excerptScript({ path, text }: EmittedFile): EmittedFile {
+  const excerpt = getGeneratedSection(text).trimEnd();
+  return { path: path.replace(/\.sh$/u, '.excerpt'), mode: 0o644, text: `${excerpt}\n` };
 }
 
 /** Compiles an example in memory. Throws if its inventory is invalid. */

@@ -1,6 +1,7 @@
 // Generates a bundle's files one at a time, ending with SHA256SUMS in coreutils format.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { memoizeLast } from '../emit/memoize.ts';
 import { type ScriptSummary, summarizeScript } from '../emit/parts.ts';
 import { createReviewEmitter } from '../emit/review/checklist.ts';
 import { emitRunbookHtml } from '../emit/runbook/html.ts';
@@ -9,10 +10,9 @@ import { emitRecover, emitTopLevelRecover } from '../emit/scripts/recover.ts';
 import { createScriptEmitter, type EmittedFile } from '../emit/scripts/script.ts';
 import type { Templates } from '../emit/templates.ts';
 import { emitTriage } from '../emit/triage.ts';
+import { sha256 } from '../io/sha256.ts';
 import type { Plan } from '../plan/ir.ts';
 import { type ToolFile, toolPath } from '../tools/tool.ts';
-import { memoizeLast } from '../util/memoize.ts';
-import { sha256 } from '../util/sha256.ts';
 
 /** The manifest of a bundle: `<sha256>  <path>` for every other file, sorted by path. */
 export const manifestName = 'SHA256SUMS';

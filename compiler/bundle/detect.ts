@@ -2,9 +2,9 @@
 
 import { readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { asRecord } from '../io/json.ts';
 import { formatNumber } from '../plan/format.ts';
 import { bundledTools } from '../tools/tool.ts';
-import { asRecord } from '../util/objects.ts';
 import { manifestName } from './bundle.ts';
 import { exists, isDirectory, isFile } from './tree.ts';
 

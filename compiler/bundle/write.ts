@@ -13,7 +13,7 @@ import {
 import { basename, dirname, join, resolve, sep } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
-import { sha256 } from '../util/sha256.ts';
+import { sha256 } from '../io/sha256.ts';
 import { type Contents, getFileBytes, manifestName } from './bundle.ts';
 import { findEnclosingBundle, isBundle } from './detect.ts';
 import { exists, listEntries } from './tree.ts';

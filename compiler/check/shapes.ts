@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { memoize } from '../emit/memoize.ts';
 import { arrayConstant, getGeneratedSection } from '../emit/parts.ts';
-import { memoize } from '../util/memoize.ts';
 
 export interface ScriptText {
   readonly path: string;

@@ -7,7 +7,7 @@ import type { Replaced } from '../bundle/write.ts';
 import type { Checks } from '../check/check.ts';
 import { describeAbsentHosts } from '../cluster/hosts.ts';
 import type { CompileResult } from '../pipeline/compile.ts';
-import { pluralize } from '../util/pluralize.ts';
+import { pluralize } from '../text/pluralize.ts';
 import { parseSingleValue } from './inventory-options.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 import { progressLine } from './progress.ts';

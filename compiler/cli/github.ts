@@ -1,7 +1,7 @@
 // Formats diagnostics as GitHub Actions annotations.
 
 import type { Diagnostic } from '../diagnostics/diagnostic.ts';
-import { escapeInvisible } from '../util/characters.ts';
+import { escapeInvisible } from '../text/characters.ts';
 
 export function formatGithubAnnotations(diagnostics: readonly Diagnostic[]): string {
   return diagnostics.map(line).join('');

@@ -3,12 +3,12 @@
 import { Command, Option } from 'commander';
 import type { Access } from '../init/api.ts';
 import type { Written } from '../init/init.ts';
+import { omitUndefined } from '../io/json.ts';
 import { readInput } from '../io/read.ts';
-import { escapeInvisible } from '../util/characters.ts';
-import { omitUndefined } from '../util/objects.ts';
-import { pluralize } from '../util/pluralize.ts';
-import { quoteShellWord } from '../util/shell.ts';
-import { getVersion } from '../util/version.ts';
+import { getVersion } from '../package/version.ts';
+import { escapeInvisible } from '../text/characters.ts';
+import { pluralize } from '../text/pluralize.ts';
+import { quoteShellWord } from '../text/shell-quote.ts';
 import { setHelp } from './help.ts';
 import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } from './output.ts';
 import { progressLine } from './progress.ts';

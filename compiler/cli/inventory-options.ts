@@ -50,7 +50,7 @@ export function parseOutputPath(given: string, before?: string): string {
   throw new InvalidArgumentError(`The shell did not expand "~". Write: --out ${path}${home}`);
 }
 
-/** After `--out $DIR --strict` without a DIR, the bundle would be in a directory named --strict. */
+/** With an empty $DIR, `--out $DIR --strict` would write to a directory named --strict. */
 function requireValue(given: string): string {
   if (given === '') throw new InvalidArgumentError('It is empty.');
   if (/^-./u.test(given)) {

@@ -1,6 +1,6 @@
 // Renders the manual page in roff.
 
-import { getVersion } from '../util/version.ts';
+import { getVersion } from '../package/version.ts';
 import type { CommandModel, OptionModel, ProgramModel } from './command-model.ts';
 import { formatExitStatuses, getHelp } from './help.ts';
 

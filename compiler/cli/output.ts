@@ -2,8 +2,8 @@
 
 import { type Command, Option } from 'commander';
 import { type Diagnostic, limitDiagnostics } from '../diagnostics/diagnostic.ts';
-import { escapeInvisible } from '../util/characters.ts';
-import { pluralize } from '../util/pluralize.ts';
+import { escapeInvisible } from '../text/characters.ts';
+import { pluralize } from '../text/pluralize.ts';
 import { colourOn } from './terminal.ts';
 
 const formats = ['text', 'json', 'github', 'sarif'] as const;

@@ -2,7 +2,7 @@
 
 import { Command } from 'commander';
 import type { PackOutcome } from '../pack/pack.ts';
-import { pluralize } from '../util/pluralize.ts';
+import { pluralize } from '../text/pluralize.ts';
 import { setHelp } from './help.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 import { progressLine } from './progress.ts';

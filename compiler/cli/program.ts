@@ -1,7 +1,7 @@
 // The commands of `plan`. To add one, write a file for it and add it to the list.
 
 import { Command } from 'commander';
-import { getVersion } from '../util/version.ts';
+import { getVersion } from '../package/version.ts';
 import { chooseCommand } from './choose.ts';
 import { compileCommand } from './compile.ts';
 import { completionCommand } from './completion.ts';

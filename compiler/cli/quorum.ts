@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import type { QuorumReport } from '../pipeline/validate.ts';
-import { pluralize } from '../util/pluralize.ts';
+import { pluralize } from '../text/pluralize.ts';
 import { setHelp } from './help.ts';
 import { type InventoryOptions, inventoryCommand } from './inventory-options.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';

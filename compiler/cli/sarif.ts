@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import type { Log, ReportingDescriptor, Result } from 'sarif';
 import { type Code, codes } from '../diagnostics/codes.ts';
 import type { Diagnostic } from '../diagnostics/diagnostic.ts';
-import { getVersion } from '../util/version.ts';
+import { getVersion } from '../package/version.ts';
 
 export function buildSarifLog(diagnostics: readonly Diagnostic[]): Log {
   const used = [...new Set(diagnostics.map(({ code }) => code))].sort();

@@ -1,7 +1,7 @@
 // `plan validate` checks an inventory without writing anything.
 
 import type { Command } from 'commander';
-import { pluralize } from '../util/pluralize.ts';
+import { pluralize } from '../text/pluralize.ts';
 import { setHelp } from './help.ts';
 import { type InventoryOptions, inventoryCommand, strictOption } from './inventory-options.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';

@@ -2,7 +2,7 @@
 
 import { Command } from 'commander';
 import type { Verified } from '../pack/verify.ts';
-import { pluralize } from '../util/pluralize.ts';
+import { pluralize } from '../text/pluralize.ts';
 import { setHelp } from './help.ts';
 import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } from './output.ts';
 

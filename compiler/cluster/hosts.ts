@@ -1,7 +1,7 @@
 // The host model: modes, states and ordering.
 
 import * as z from 'zod';
-import { compareText } from '../util/characters.ts';
+import { compareText } from '../text/characters.ts';
 
 /** The deeply readonly output type of a zod schema. */
 export type ValueOf<Schema extends z.ZodType> = Frozen<z.output<Schema>>;

@@ -1,7 +1,7 @@
 // Decides whether quorum is lost and selects the recovery host.
 
 import * as z from 'zod';
-import { pluralize } from '../util/pluralize.ts';
+import { pluralize } from '../text/pluralize.ts';
 import { compareHosts, type Host, id, line, type ValueOf } from './hosts.ts';
 
 export type Voter = Pick<Host, 'id' | 'mode' | 'state'>;

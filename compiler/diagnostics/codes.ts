@@ -1,6 +1,6 @@
 // The catalogue of diagnostic codes, with the text that `plan explain CODE` prints.
 
-import { editDistance } from '../util/edit-distance.ts';
+import { editDistance } from '../text/edit-distance.ts';
 
 /** Errors fail the command, and so do warnings under --strict. Notes never do. */
 export type Severity = 'error' | 'warning' | 'note';

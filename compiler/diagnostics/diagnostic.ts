@@ -1,7 +1,7 @@
 // The Diagnostic type, and helpers to create, sort and filter diagnostics.
 
-import { compareText } from '../util/characters.ts';
-import { editDistance } from '../util/edit-distance.ts';
+import { compareText } from '../text/characters.ts';
+import { editDistance } from '../text/edit-distance.ts';
 import { type Code, codes, type Severity } from './codes.ts';
 
 /** A position in a text. Both count from 1; columns are UTF-16 units, as in editors. */

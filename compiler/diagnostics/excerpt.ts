@@ -1,7 +1,7 @@
 // Renders the source excerpt under a diagnostic.
 
 import stringWidth from 'string-width';
-import { escapeInvisible } from '../util/characters.ts';
+import { escapeInvisible } from '../text/characters.ts';
 
 /** How much of a line is shown, in UTF-16 units. A longer line is cut around the marked part. */
 const maxWidth = 96;

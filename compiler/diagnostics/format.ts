@@ -1,6 +1,6 @@
 // Formats diagnostics for a terminal. Imported lazily, because string-width is slow to load.
 
-import { escapeInvisible } from '../util/characters.ts';
+import { escapeInvisible } from '../text/characters.ts';
 import type { Diagnostic } from './diagnostic.ts';
 import { formatExcerpt } from './excerpt.ts';
 

@@ -1,6 +1,6 @@
 // Splits an emitted script into its sections and reads its header. Works for every release.
 
-import { memoize, memoizeLast } from '../util/memoize.ts';
+import { memoize, memoizeLast } from './memoize.ts';
 import { quotedValue } from './templates.ts';
 
 /** A function, including the comment above it. */

@@ -1,8 +1,8 @@
 // Loads `templates/`, and quotes values for bash.
 
 import { readdirSync, readFileSync } from 'node:fs';
+import { packageRoot } from '../package/root.ts';
 import type { Role } from '../plan/ir.ts';
-import { packageRoot } from '../util/package-root.ts';
 import { convertTemplateToHtml } from './runbook/markdown.ts';
 
 export type Templates = ReturnType<typeof loadTemplates>;

@@ -2,7 +2,7 @@
 
 import { loadJq } from 'jq-wasm';
 import * as z from 'zod';
-import { asRecord, tryParseJson } from '../util/objects.ts';
+import { asRecord, tryParseJson } from '../io/json.ts';
 import { evidenceObject } from './schema.ts';
 
 export interface EvidenceFile {

@@ -3,7 +3,7 @@
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import { createSecureContext } from 'node:tls';
-import { asRecord, tryParseJson } from '../util/objects.ts';
+import { asRecord, tryParseJson } from '../io/json.ts';
 import type { Facts, HostFacts } from './facts.ts';
 import { readHostFacts } from './hosts.ts';
 
@@ -50,7 +50,7 @@ export async function readApiFacts(access: Access): Promise<Facts | ApiProblem> 
   const release = getStringField(version, 'version');
   const scheme = access.url.protocol === 'https:' ? 'https' : 'http';
   const port = Number(access.url.port || (scheme === 'https' ? 443 : 80));
-  // The port of a tunnel or a proxy says nothing about a host, and that of one host nothing about others.
+  // The URL's port applies only to the host it names, which may be none if it is a tunnel or proxy.
   const [host, ...others] = facts.hosts.filter((each) =>
     matchesAddress(access.url, each.addresses),
   );

@@ -8,7 +8,7 @@ import { createDiagnostic, type Diagnostic, hasErrors } from '../diagnostics/dia
 import { parseInventory } from '../inventory/parse.ts';
 import { inventorySchema } from '../inventory/schema.ts';
 import { getErrorCode, getErrorMessage, inputName, readInput } from '../io/read.ts';
-import { quoteShellWord } from '../util/shell.ts';
+import { quoteShellWord } from '../text/shell-quote.ts';
 import { type Access, readApiFacts } from './api.ts';
 import { compareWithCluster } from './changes.ts';
 import { exampleInventory } from './example.ts';

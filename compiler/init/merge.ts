@@ -3,7 +3,7 @@
 
 import { compareIds } from '../cluster/hosts.ts';
 import { createPlaceholder, getPlaceholderHint } from '../inventory/placeholder.ts';
-import { quoteShellWord } from '../util/shell.ts';
+import { quoteShellWord } from '../text/shell-quote.ts';
 import type { Facts, HostFacts } from './facts.ts';
 
 /** Values from the command line. */

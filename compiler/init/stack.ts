@@ -1,7 +1,7 @@
 // Reads the Control Plane services of a Docker Swarm stack file.
 
 import type { Diagnostic, Position } from '../diagnostics/diagnostic.ts';
-import { asRecord, omitUndefined } from '../util/objects.ts';
+import { asRecord, omitUndefined } from '../io/json.ts';
 import type { Facts, HostFacts } from './facts.ts';
 import { parseYaml } from './yaml.ts';
 

@@ -1,7 +1,7 @@
 // Recognizes files passed by mistake instead of an inventory, to suggest the right command.
 
-import { isObject } from '../util/objects.ts';
-import { quoteShellWord } from '../util/shell.ts';
+import { isObject } from '../io/json.ts';
+import { quoteShellWord } from '../text/shell-quote.ts';
 
 export interface DetectedFileType {
   readonly what: string;

@@ -18,7 +18,7 @@ import {
   findUnusualCharacter,
   toAsciiLookalike,
   truncate,
-} from '../util/characters.ts';
+} from '../text/characters.ts';
 
 /** Keys and indices from the root of the text to a value. */
 export type Path = readonly (string | number)[];

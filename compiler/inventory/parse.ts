@@ -11,8 +11,8 @@ import {
   hasErrors,
   sortDiagnostics,
 } from '../diagnostics/diagnostic.ts';
-import { describeCharacter, findUnusualCharacter, truncate } from '../util/characters.ts';
-import { asRecord, isObject } from '../util/objects.ts';
+import { asRecord, isObject } from '../io/json.ts';
+import { describeCharacter, findUnusualCharacter, truncate } from '../text/characters.ts';
 import { canonicalAddress } from './address.ts';
 import { type DetectedFileType, detectJsonType, detectTextType } from './file-type.ts';
 import {

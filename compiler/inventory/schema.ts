@@ -3,7 +3,7 @@
 import * as z from 'zod';
 import { type Host, hostMode, hostState, type ValueOf } from '../cluster/hosts.ts';
 import type { Code } from '../diagnostics/codes.ts';
-import { escapeControls } from '../util/characters.ts';
+import { escapeControls } from '../text/characters.ts';
 import { canonicalAddress, parseLegacyAddress } from './address.ts';
 import { absolutePath, deepPath, fitsPathLimits, fitsSocket, searchPath } from './path.ts';
 import { isAgeRecipient, recipientPattern } from './recipient.ts';

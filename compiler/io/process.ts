@@ -1,7 +1,7 @@
 // Runs an external tool through zx, with limits on its time and output.
 
 import { $ } from 'zx/core';
-import { quoteShellWord } from '../util/shell.ts';
+import { quoteShellWord } from '../text/shell-quote.ts';
 
 export interface ProcessResult {
   readonly stdout: string;

@@ -15,7 +15,7 @@ import {
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
-import { truncate } from '../util/characters.ts';
+import { truncate } from '../text/characters.ts';
 
 /** The size limit for user input, in bytes. */
 const inputLimit = 16 * 1024 * 1024;

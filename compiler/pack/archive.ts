@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { gzipSync } from 'fflate';
-import { sha256 } from '../util/sha256.ts';
+import { sha256 } from '../io/sha256.ts';
 import { type Entry, endOfArchive, entryBlocks } from './tar.ts';
 
 /** Small files are grouped into gzip members of about this size. */

@@ -6,8 +6,8 @@ import { findAbsentHosts, mapScriptHosts } from '../bundle/detect.ts';
 import { findModeProblems, modeAdvice } from '../bundle/modes.ts';
 import { type HostId, id } from '../cluster/hosts.ts';
 import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
-import { compareText } from '../util/characters.ts';
-import { sha256 } from '../util/sha256.ts';
+import { sha256 } from '../io/sha256.ts';
+import { compareText } from '../text/characters.ts';
 import type { BundleScan } from './scan.ts';
 
 export interface CheckedBundle {

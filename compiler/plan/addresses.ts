@@ -6,7 +6,7 @@ import type { Plan } from './ir.ts';
 /** The port on which Swarm managers accept nodes; Docker has no setting for it. */
 const swarmPort = 2377;
 
-/** An address as it stands in a URL or before a port: IPv6 in brackets. */
+/** Formats an address for a URL: IPv6 gets brackets. */
 function bracketed(address: string): string {
   return address.includes(':') ? `[${address}]` : address;
 }
@@ -16,7 +16,7 @@ export function apiUrl({ scheme }: Pick<Plan['cluster']['api'], 'scheme'>, host:
   return `${scheme}://${bracketed(host.addresses[0])}:${host.ports.api}`;
 }
 
-/** The options of curl for the API's certificates; none over http. */
+/** The curl options for the API's certificates. Empty for plain HTTP. */
 export function apiTls(api: Plan['cluster']['api']): readonly string[] {
   return api.scheme === 'https'
     ? ['--cacert', api.caCert, '--cert', api.clientCert, '--key', api.clientKey]
@@ -38,7 +38,7 @@ export function swarmAddress(host: Host): string {
   return `${bracketed(host.addresses[0])}:${swarmPort}`;
 }
 
-/** The plan's own name on a host, for its folder and its cluster token: no two plans share it. */
+/** Uniquely names the plan's directory on a host, and prefixes its cluster token. */
 export function runName({ name, inventory }: Pick<Plan, 'name' | 'inventory'>): string {
   return `${name}-${inventory.slice(0, 12)}`;
 }

@@ -2,7 +2,7 @@
 
 import type { Quorum, RecoveryChoice } from '../cluster/quorum.ts';
 import type { Inventory } from '../inventory/schema.ts';
-import { getVersion } from '../util/version.ts';
+import { getVersion } from '../package/version.ts';
 import { digestJson, withDigest } from './digest.ts';
 import { planFormat } from './format.ts';
 import type { Plan } from './ir.ts';

@@ -1,12 +1,12 @@
 // Canonical JSON (keys sorted by code unit, no spaces) and its SHA-256.
 
-import { sha256 } from '../util/sha256.ts';
+import { sha256 } from '../io/sha256.ts';
 
 /** The canonical text of a JSON value, independent of the order of its keys. */
 export function toCanonicalJson(value: unknown): string {
   if (typeof value === 'string') return quoted(value);
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
-  // One text that grows: a plan has tens of thousands of values, and is digested several times.
+  // Appending to one string is fastest, and a plan has tens of thousands of values.
   let text = '';
   if (Array.isArray(value)) {
     for (const inner of value) text += `${text === '' ? '' : ','}${toCanonicalJson(inner)}`;
@@ -19,7 +19,7 @@ export function toCanonicalJson(value: unknown): string {
   return `{${text}}`;
 }
 
-/** As JSON.stringify, which is slow for a text that has nothing to escape. */
+/** Like JSON.stringify, but faster for strings that need no escaping. */
 function quoted(text: string): string {
   return /^[ !#-[\]-~]*$/u.test(text) ? `"${text}"` : JSON.stringify(text);
 }
@@ -29,14 +29,14 @@ export function digestJson(value: unknown): string {
   return sha256(toCanonicalJson(value));
 }
 
-/** A plan with another field, and with the digest that it then has. */
+/** Adds a field to a plan and recomputes its digest. */
 export function withDigest<Fields extends object>(
   plan: Fields,
 ): Fields & { readonly digest: string } {
   return { ...plan, digest: planDigest(plan) };
 }
 
-/** The digest that a plan states: of all of its fields but this one. */
+/** Hashes every field of a plan except the digest itself. */
 export function planDigest(plan: object): string {
   return digestJson({ ...plan, digest: null });
 }

@@ -1,4 +1,4 @@
-// The plan: one zod object, from which its types are inferred. Plain JSON; absence is null.
+// The plan's schema and inferred types. A plan is plain JSON, with null for missing values.
 
 import * as z from 'zod';
 import { absolutePath, id, line, resolvedHost, type ValueOf, word } from '../cluster/hosts.ts';
@@ -41,21 +41,21 @@ export type Role = ValueOf<typeof role>;
 
 /** One script, which runs on a single host. */
 const scriptObject = z.strictObject({
-  /** Path in the bundle; in each folder, paths sort (in bytes) in the order of execution. */
+  /** Path in the bundle. Within a directory, paths sort in execution order. */
   path: line.regex(/^([a-z-]+\/)?[0-9a-z-]+\.sh$/u),
-  /** Its place in the order of execution, from 1 on; null outside the recovery. */
+  /** Position in the execution order, starting at 1. Null for scripts outside the recovery. */
   order: z.int().min(1).nullable(),
   role,
   /** The host it runs on. */
   host: id,
-  /** The host it is about; often the same. */
+  /** The host it acts on, which is often the same. */
   subject: id,
   /**
    * always: part of the expected recovery. if-needed: run only if another script or the runbook says so.
    * before: before any incident. undo: a rollback.
    */
   when: z.enum(['always', 'if-needed', 'before', 'undo']),
-  /** What comes after it, as its last line says. */
+  /** The next step, printed as the script's last line. */
   next: line,
 });
 export type Script = ValueOf<typeof scriptObject>;
@@ -92,10 +92,10 @@ const planRecovery = z.strictObject({
     path: snapshot.path.unwrap(),
     sha256: snapshot.sha256.unwrap(),
   }),
-  /** Null: none. */
+  /** Null disables the bump. */
   revisionBump: z.int().nullable(),
   rewriteMembership: settings.rewriteMembership.unwrap(),
-  /** Seconds; 0: none. */
+  /** In seconds. 0 disables the window. */
   tokenWindow: settings.tokenWindow.unwrap(),
   rejoin: settings.rejoin.unwrap(),
   restart: settings.restart.unwrap(),
@@ -113,7 +113,7 @@ const planRecovery = z.strictObject({
   toolsDirectory: absolutePath.nullable(),
 });
 
-/** The arithmetic of a quorum that is lost or may be. */
+/** The quorum calculation. */
 const planQuorum = quorumObject.omit({ alive: true }).extend({
   verdict: quorumObject.shape.verdict.exclude(['kept']),
 });
@@ -121,7 +121,7 @@ const planQuorum = quorumObject.omit({ alive: true }).extend({
 /** What `plan compile` decides and `plan emit` turns into scripts. */
 export const planObject = z.strictObject({
   format: z.literal(planFormat),
-  /** Of everything else in the plan: shows that no value was edited, and marks a bundle as ours. */
+  /** Covers the rest of the plan. It detects edits and identifies a directory as a bundle. */
   digest: sha256,
   /** The version of plan that compiled it. */
   compiler: line,
@@ -137,12 +137,12 @@ export const planObject = z.strictObject({
   quorum: planQuorum,
   /** In the order of execution, then those outside the recovery. */
   scripts: z.array(scriptObject).min(1),
-  /** The tools that travel with the scripts. Left out if there are none. */
+  /** The bundled tools, if any. */
   tools: bundledTools.optional(),
 });
 export type Plan = ValueOf<typeof planObject>;
 
-/** The JSON Schema (draft 2020-12) of a plan.json, which is for machines. */
+/** The JSON Schema (draft 2020-12) for plan.json. */
 export function planSchema(): Readonly<Record<string, unknown>> {
   return {
     title: 'Plan of a recovery bundle',

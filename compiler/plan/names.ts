@@ -3,10 +3,10 @@
 
 import type { Script } from './ir.ts';
 
-/** What decides the path of a script. */
+/** The properties that determine a script's path. */
 type Named = Pick<Script, 'role' | 'host' | 'subject' | 'when' | 'order'>;
 
-/** What a script does, in the words of its name. */
+/** The verb in a script's file name. */
 const verbs: Readonly<Record<Script['role'], string>> = {
   prepare: 'prepare',
   restore: 'restore',
@@ -46,9 +46,9 @@ function getScriptName({ role, host, subject }: Named): string {
 }
 
 /**
- * The paths of scripts, given in the order of execution. In each folder the numbers start at 1, have no
- * gap and have one width: the byte order of names is the order of execution, and no two names are equal
- * whatever the ids are. What may run at any time has no number.
+ * Names scripts that are given in execution order. Numbers start at 1 in each directory and are
+ * zero-padded, so names are unique and sort in execution order. Scripts that can run at any time
+ * are not numbered.
  */
 export function assignScriptPaths(scripts: readonly Named[]): readonly string[] {
   const total = new Map<string, number>();

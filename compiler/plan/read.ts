@@ -8,11 +8,11 @@ import {
 } from '../diagnostics/diagnostic.ts';
 import { isInventory } from '../inventory/file-type.ts';
 import { parseInventory } from '../inventory/parse.ts';
+import { asRecord, isObject } from '../io/json.ts';
+import { getVersion } from '../package/version.ts';
+import { truncate } from '../text/characters.ts';
+import { quoteShellWord } from '../text/shell-quote.ts';
 import { bundledTools } from '../tools/tool.ts';
-import { truncate } from '../util/characters.ts';
-import { asRecord, isObject } from '../util/objects.ts';
-import { quoteShellWord } from '../util/shell.ts';
-import { getVersion } from '../util/version.ts';
 import { buildPlan } from './build.ts';
 import { planDigest, toCanonicalJson, withDigest } from './digest.ts';
 import { formatNumber, planFormat } from './format.ts';

@@ -2,13 +2,13 @@
 
 import { namedBecause } from '../cluster/quorum.ts';
 import { parseInventory } from '../inventory/parse.ts';
-import { asRecord } from '../util/objects.ts';
+import { asRecord } from '../io/json.ts';
 import { toCanonicalJson } from './digest.ts';
 import type { Plan } from './ir.ts';
 
 /**
- * The text of an inventory with the values of a plan. Every release states them in `cluster` and
- * `recovery`; what an older one does not state gets the default.
+ * Reconstructs an inventory from a plan. Every release stores the values under `cluster` and
+ * `recovery`. Settings that an older release lacks get their defaults.
  */
 export function reconstructInventory(plan: unknown): string {
   const { cluster, recovery } = asRecord(plan);

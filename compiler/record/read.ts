@@ -3,7 +3,7 @@
 import * as z from 'zod';
 import type { ValueOf } from '../cluster/hosts.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
-import { tryParseJson } from '../util/objects.ts';
+import { tryParseJson } from '../io/json.ts';
 import { parseLog } from './log.ts';
 
 /** `run` pairs the start of a run with its end. */

@@ -1,7 +1,7 @@
 // Merges log entries from several hosts into a timeline for the post-mortem.
 
-import { compareText } from '../util/characters.ts';
-import { pluralize } from '../util/pluralize.ts';
+import { compareText } from '../text/characters.ts';
+import { pluralize } from '../text/pluralize.ts';
 import type { Entry } from './read.ts';
 
 /** One run with --apply. The result fields are null if it was interrupted. */

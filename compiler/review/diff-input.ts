@@ -9,8 +9,8 @@ import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts'
 import { createScriptEmitter } from '../emit/scripts/script.ts';
 import { loadTemplates } from '../emit/templates.ts';
 import { inputName, planLimit, readInput, readText } from '../io/read.ts';
+import { sha256 } from '../io/sha256.ts';
 import { readPlan } from '../plan/read.ts';
-import { sha256 } from '../util/sha256.ts';
 import { type OpenBundle, openBundle, readRecoveryScript } from './open.ts';
 
 /** One side of a comparison. Scripts are read one at a time. */

@@ -2,7 +2,7 @@
 
 import { extractFunctions, type ScriptParts, splitScript, summarizeScript } from '../emit/parts.ts';
 import { runtimeName } from '../emit/review/reading-list.ts';
-import { sha256 } from '../util/sha256.ts';
+import { sha256 } from '../io/sha256.ts';
 import { findCommandName, preflightNames } from './commands.ts';
 import type { DiffInput } from './diff-input.ts';
 import { isPlan3Script, listPlan3Steps } from './plan3.ts';
@@ -154,7 +154,7 @@ function explains({ before, after }: ValueChange, edit: ScriptEdit): boolean {
 
 const words = new Map<string, RegExp>();
 
-/** Finds a value, and not a longer one that begins or ends with it. */
+/** Matches a whole value, never a prefix or suffix of a longer one. */
 function valuePattern(value: string): RegExp {
   const known = words.get(value);
   if (known !== undefined) return known;

@@ -2,7 +2,7 @@
 
 import { describeAbsentHosts } from '../cluster/hosts.ts';
 import { runtimeName } from '../emit/review/reading-list.ts';
-import { pluralize } from '../util/pluralize.ts';
+import { pluralize } from '../text/pluralize.ts';
 import type { NamedDigest, ReviewResult } from './review.ts';
 
 /** Formats the file that `--known` reads. */

@@ -8,7 +8,7 @@ import { isFile, listFiles } from '../bundle/tree.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { isRecoveryScript } from '../emit/parts.ts';
 import { readText } from '../io/read.ts';
-import { sha256 } from '../util/sha256.ts';
+import { sha256 } from '../io/sha256.ts';
 
 /** A bundle that was opened. Its files are read one at a time: all of them may not fit in memory. */
 export interface OpenBundle {

@@ -13,8 +13,8 @@ import {
   type SharedCode,
 } from '../emit/review/reading-list.ts';
 import { inputName, readInput, readText } from '../io/read.ts';
-import { compareText } from '../util/characters.ts';
-import { sha256 } from '../util/sha256.ts';
+import { sha256 } from '../io/sha256.ts';
+import { compareText } from '../text/characters.ts';
 import { analyzeScript } from './commands.ts';
 import { type OpenBundle, openBundle, readRecoveryScript, verifyChecksums } from './open.ts';
 import { isPlan3Script, listPlan3Steps, splitPlan3Script } from './plan3.ts';

@@ -1,6 +1,6 @@
 // Compares the values of two plans.
 
-import { asRecord } from '../util/objects.ts';
+import { asRecord } from '../io/json.ts';
 
 /** `before` is null for an added value, and `after` for a removed one. */
 export interface ValueChange {

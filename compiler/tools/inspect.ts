@@ -4,7 +4,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createDiagnosticFactory, type Diagnostic, hasErrors } from '../diagnostics/diagnostic.ts';
 import { readRegularFile } from '../io/read.ts';
-import { sha256 } from '../util/sha256.ts';
+import { sha256 } from '../io/sha256.ts';
 import { readElf } from './elf.ts';
 import {
   type Architecture,
@@ -34,7 +34,7 @@ const maxToolBytes = 256 * 1024 * 1024;
 const maxDepth = 4;
 const maxEntries = 10_000;
 
-/** `etcdctl`, and jq as it is released: `jq-linux-amd64`, `jq-linux64`. */
+/** Also matches the names of jq's release files, such as `jq-linux-amd64` and `jq-linux64`. */
 const nameForm = /^(etcd|etcdctl|etcdutl|jq|age)(?:-linux-?(?:amd64|x86_64|64|arm64|aarch64))?$/u;
 
 /** Finds and checks the tools in a directory. Links are not followed; other files are left alone. */

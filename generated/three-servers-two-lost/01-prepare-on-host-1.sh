@@ -40,6 +40,7 @@ readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
 readonly NEXT='02-restore-on-host-1.sh, here on host-1'
 readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
+readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
 readonly STACK='control-plane'
 readonly STACK_FILE=''
@@ -1066,7 +1067,7 @@ require_highest_revision() {
         "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} with its bundle; or, to give up those changes, power ${host} off and fence it"
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
     fi
   done
 }

@@ -36,6 +36,7 @@ readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
 readonly NEXT='04-start-on-host-1.sh, here on host-1'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_ETCD='https://192.168.104.1:2379'
+readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly OWNER='reference'
 readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
@@ -767,7 +768,7 @@ require_highest_revision() {
         "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} with its bundle; or, to give up those changes, power ${host} off and fence it"
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
     fi
   done
 }

@@ -40,6 +40,7 @@ fi
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
 readonly RECOVERY_API='http://192.168.104.1:3000'
+readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
@@ -109,7 +110,7 @@ require_valid_host_options() {
   local named="${OPTIONS[--gone]:-},${OPTIONS[--join]:-}"
   local host
   if [[ "${OPTIONS['--recovery-host']:-${RECOVERY_HOST}}" != "${RECOVERY_HOST}" ]]; then
-    die 64 "this bundle recovers on ${RECOVERY_HOST}" "use the bundle of ${OPTIONS['--recovery-host']}"
+    die 64 "this bundle recovers on ${RECOVERY_HOST}" "recover on ${OPTIONS['--recovery-host']} ${OTHER_BUNDLE_ADVICE}"
   fi
   if [[ "${HOST}" != "${RECOVERY_HOST}" && "${named}${OPTIONS[--from]:-}" != ',' ]]; then
     die 64 '--from, --gone and --join work only on the recovery host' "run this command on ${RECOVERY_HOST}"

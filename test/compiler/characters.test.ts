@@ -5,7 +5,7 @@ import {
   escapeInvisible,
   findUnusualCharacter,
   toAsciiLookalike,
-} from '../../compiler/util/characters.ts';
+} from '../../compiler/text/characters.ts';
 
 test.each<readonly [string, string, string | null]>([
   ['\u00a0', 'a non-breaking space (U+00A0)', ' '],

@@ -9,7 +9,8 @@ const root = fileURLToPath(new URL('../../compiler/', import.meta.url));
 
 /** Layers in the order of the pipeline; a file belongs to the first that its path starts with. */
 const layers = [
-  'util/',
+  'package/',
+  'text/',
   'diagnostics/',
   'io/',
   'cluster/',

@@ -88,7 +88,7 @@ export function runTests(batsArguments: readonly string[]): readonly TestResult[
   const suite = ['--setup-suite-file', join(workspace, 'test/guards/setup_suite.bash')];
   spawnSync('bash', ['test/scripts/run.sh', ...suite, ...batsArguments], {
     cwd: workspace,
-    env: { ...process.env, BUNDLES_ARE_THERE: 'yes', DISABLED_GUARD: '' },
+    env: { ...process.env, SKIP_COMPILE: 'yes', DISABLED_GUARD: '' },
     stdio: ['ignore', tap, tap],
   });
   fs.closeSync(tap);

@@ -19,7 +19,7 @@ load ../scripts/case
   export WORLD_GENERATION=0.6 WORLD_VARIANT='no database'
   build_world guide-rejoin
   for script in $(jq -r '.scripts[] | select(.when == "always").path' "${plan}"); do
-    act_on "${script}"
+    apply_script "${script}"
     assert_sound
   done
   assert_equal "$(members_now | cut -d '|' -f 1,2,5 | sort)" $'started|host-1|false\nstarted|host-2|false\nstarted|host-3|false'

@@ -34,6 +34,6 @@ load ../scripts/case
   world_after "${script}"
   rm -- "$(run_dir host-1)/${script##*/}.done"
   applied "${script}"
-  act_on 08-join-on-host-3.sh
+  apply_script 08-join-on-host-3.sh
   already_done "${script}"
 }

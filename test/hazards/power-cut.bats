@@ -13,7 +13,7 @@ rerun() {
 reboot_and_rerun() {
   local script
   reboot_host host-1
-  for script in $(way_to "$1") "${1#*/}"; do
+  for script in $(list_scripts_before "$1") "${1#*/}"; do
     rerun "${three}/${script}"
     [[ "${status}" == 0 ]] || return 0
   done
@@ -40,7 +40,7 @@ interrupt_everywhere() {
   for ((change = 1; ; change++)); do
     [[ -d "${cuts}.taken/${change}" ]] || break
     rm -rf -- "${WORLD:?}"
-    copied "${cuts}.taken/${change}" "${WORLD}"
+    clone_world "${cuts}.taken/${change}" "${WORLD}"
     end_world
     settle
     # A change without an effect, such as creating a directory that exists, leaves a state that was just tested.

@@ -26,7 +26,7 @@ load ../scripts/case
   switch_on host-3
   for script in 02-restore-on-host-1 03-rewrite-on-host-1 04-start-on-host-1 05-reattach-on-host-2 \
     06-reattach-on-host-3 07-verify-on-host-1; do
-    act_on "${script}.sh"
+    apply_script "${script}.sh"
     assert_sound
   done
   assert_equal "$(members_now | wc -l)" 3

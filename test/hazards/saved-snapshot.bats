@@ -52,6 +52,6 @@ CASES
   build_world "${five}"
   in_world saved_snapshot "${file}" 5000
   pin "${file}"
-  act_on 01-prepare-on-eu-1.sh
+  apply_script 01-prepare-on-eu-1.sh
   assert_equal "$(get_revision "$(run_dir eu-1)/snapshot.db")" 5000
 }

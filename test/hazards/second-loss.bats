@@ -7,7 +7,7 @@ load ../scripts/case
   world_after "${verify}"
   lose_hosts host-2 host-3
   for script in "${GENERATED}/${three}"/0*.sh; do
-    act_on "${script##*/}"
+    apply_script "${script##*/}"
     assert_line --partial 'Done. Next: '
   done
   assert_voters host-1 host-2 host-3

@@ -22,9 +22,9 @@ load ../scripts/case
   switch_on host-2
   refused_with 78 'another host of this Swarm is being recovered' "${second}" --fenced host-1,host-3
   # A machine in another Swarm sees no mark, but finds the leader.
-  act_on 02-restore-on-host-1.sh
-  act_on 03-rewrite-on-host-1.sh
-  act_on 04-start-on-host-1.sh
+  apply_script 02-restore-on-host-1.sh
+  apply_script 03-rewrite-on-host-1.sh
+  apply_script 04-start-on-host-1.sh
   rm -f -- "${WORLD}"/state/node/*/mark
   refused_with 78 'host-1 has a leader' "${second}" --fenced host-3
 }

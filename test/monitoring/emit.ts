@@ -7,10 +7,10 @@ import { dirname, join } from 'node:path';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { emitTriage } from '../../compiler/emit/triage.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
+import { sha256 } from '../../compiler/io/sha256.ts';
 import { buildPlans } from '../../compiler/pipeline/compile.ts';
 import type { Plan } from '../../compiler/plan/ir.ts';
 import { toolPath } from '../../compiler/tools/tool.ts';
-import { sha256 } from '../../compiler/util/sha256.ts';
 
 const [, , directory = ''] = process.argv;
 const templates = loadTemplates();

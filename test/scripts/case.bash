@@ -61,14 +61,14 @@ world_after() {
   local -a earlier
   bundle=$(bundle_of "$1")
   plan="${GENERATED}/${bundle}/plan.json"
-  mapfile -t earlier < <(way_to "$1")
+  mapfile -t earlier < <(list_scripts_before "$1")
   play "${earlier[@]}" "${1#"${bundle}/"}"
 }
 
 # host-2 has been reattached, and host-3 has been removed.
 world_with_two_voters() {
   world_after "${reattach}"
-  kept applied "${three}/if-needed/02-remove-host-3-on-host-1.sh"
+  cache_world applied "${three}/if-needed/02-remove-host-3-on-host-1.sh"
 }
 
 # Compiles the bundle `seven`: seven servers, of which host-1 to host-3 have survived.

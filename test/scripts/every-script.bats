@@ -10,7 +10,7 @@ register_tests() {
     # One complete recovery is among the quick tests.
     tags='slow'
     if [[ "${script}" == "${three}"/0* ]]; then tags='quick'; fi
-    bats_test_function --tags "${tags}" --description "${script}" -- proved "${script}"
+    bats_test_function --tags "${tags}" --description "${script}" -- test_lifecycle "${script}"
   done
 }
 register_tests

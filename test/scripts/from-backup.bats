@@ -7,7 +7,7 @@ load case
 setup() {
   bundle="${three}"
   plan="${GENERATED}/${three}/plan.json"
-  kept back_up_and_lose_quorum
+  cache_world back_up_and_lose_quorum
   home="${WORLD}/disk/host-1/root"
 }
 

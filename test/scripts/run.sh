@@ -15,9 +15,9 @@ if ! "${space[@]}" true 2>/dev/null; then
   exit 2
 fi
 
-# What is committed of most examples is their pages. The tests run complete bundles.
+# Most examples are committed as excerpts, but the tests need complete bundles.
 export GENERATED="${GENERATED:-${PWD}/.cache/bundles}"
-[[ -n "${BUNDLES_ARE_THERE:-}" ]] || npx tsx test/goldens.ts --bundles "${GENERATED}"
+[[ -n "${SKIP_COMPILE:-}" ]] || npx tsx test/goldens.ts --bundles "${GENERATED}"
 bash test/scripts/quick-jq.sh
 export BATS_LIB_PATH="${PWD}/node_modules"
 if (($# == 0)) || [[ ! -e "${*: -1}" ]]; then

@@ -40,7 +40,7 @@ start_fails() {
   reboot_host host-1
   pass_time 4000
   recovered host-1 'Next: 05-reattach-on-host-2.sh'
-  act_on 05-reattach-on-host-2.sh
+  apply_script 05-reattach-on-host-2.sh
   assert_voters host-1 host-2
 }
 

@@ -117,7 +117,7 @@ load case
 
 @test "restart all-at-once: a removed host is neither started nor waited for" {
   world_after guide-rejoin/07-join-on-host-2.sh
-  act_on 09-start-clients-on-host-1.sh
+  apply_script 09-start-clients-on-host-1.sh
   clear_journal
   applied guide-rejoin/10-verify-on-host-1.sh
   assert_not_ran 'docker service update .*host-3'

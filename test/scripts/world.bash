@@ -28,7 +28,7 @@ export WORLD_MEMORY="${WORLD}.memory"
 build_world() {
   bundle="$1"
   plan="${GENERATED}/${bundle}/plan.json"
-  kept raise_world
+  cache_world create_world
 }
 
 # bats traces every command in order to report where a test failed. In loops that costs more than the work itself.
@@ -37,7 +37,7 @@ untraced() {
   set +T
 }
 
-raise_world() {
+create_world() {
   rm -rf -- "${WORLD:?}"
   in_world build_cluster "${plan}"
   if [[ -z "${WORLD_INTACT:-}" ]]; then in_world cause_incident; fi
@@ -55,8 +55,8 @@ compile_variant() (
   node --import tsx compiler/cli.ts compile "${BATS_TEST_TMPDIR}/inventory.json" --out "${GENERATED}/${name}" --no-lint
 )
 
-# kept COMMAND... runs the command once per test run. Later callers get a copy of the resulting world.
-kept() {
+# cache_world COMMAND... runs the command once per test run. Later callers get a copy of the resulting world.
+cache_world() {
   local key lock place
   key=$(printf '%s\n' "${bundle}" "${WORLD_GENERATION:-}" "${WORLD_VARIANT:-}" "${WORLD_INTACT:-}" "$@" \
     | cksum)
@@ -65,18 +65,18 @@ kept() {
   flock "${lock}"
   if [[ -d "${place}" ]]; then
     rm -rf -- "${WORLD:?}"
-    copied "${place}" "${WORLD}"
+    clone_world "${place}" "${WORLD}"
   else
     "$@"
     rm -rf -- "${place}.new"
-    copied "${WORLD}" "${place}.new"
+    clone_world "${WORLD}" "${place}.new"
     mv -- "${place}.new" "${place}"
   fi
   exec {lock}>&-
 }
 
-# copied FROM TO copies a world, keeping its checkpoints valid.
-copied() (
+# clone_world FROM TO copies a world, keeping its checkpoints valid.
+clone_world() (
   untraced
   # shellcheck source=test/scripts/world/copy.bash
   source "${WORLD_HOME}/copy.bash"

@@ -1,7 +1,7 @@
 // Generates the inventory reference, generated/inventory.md, from the JSON Schema.
 
 import { inventorySchema } from '../../compiler/inventory/schema.ts';
-import { asRecord } from '../../compiler/util/objects.ts';
+import { asRecord } from '../../compiler/io/json.ts';
 
 interface Schema {
   readonly description?: string;

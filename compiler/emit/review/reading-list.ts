@@ -1,7 +1,7 @@
 // Reduces a bundle to what a reviewer must read: one script of each kind, and each function once.
 
-import { memoizeLast } from '../../util/memoize.ts';
-import { sha256 } from '../../util/sha256.ts';
+import { sha256 } from '../../io/sha256.ts';
+import { memoizeLast } from '../memoize.ts';
 import { splitScript, stripValues, summarizeScript } from '../parts.ts';
 
 /** Scripts that differ only in values such as host ids, addresses and paths. */

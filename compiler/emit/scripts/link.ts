@@ -1,7 +1,7 @@
 // Works out which library functions and constants a template needs, so that its script stands alone.
 
 import type { Plan } from '../../plan/ir.ts';
-import { memoize } from '../../util/memoize.ts';
+import { memoize } from '../memoize.ts';
 import { render } from '../render.ts';
 import type { Templates } from '../templates.ts';
 import { type Constants, declareConstants, getPlanConstants } from './constants.ts';

@@ -1,5 +1,5 @@
 import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
-import { asRecord } from '../../util/objects.ts';
+import { asRecord } from '../../io/json.ts';
 import type { Path } from '../json.ts';
 import { recoveryObject, swarmObject, systemdObject } from '../schema.ts';
 import {

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { emitBundle, emitPlanBundle, readManifest } from '../../../compiler/bundle/bundle.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
+import { sha256 } from '../../../compiler/io/sha256.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { sha256 } from '../../../compiler/util/sha256.ts';
 import { inventoryOf, inventoryText, planOf, type World } from '../world.ts';
 
 const templates = loadTemplates();

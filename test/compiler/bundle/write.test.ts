@@ -24,8 +24,8 @@ import { checkDestination, publishBundle, stageFiles } from '../../../compiler/b
 import type { Checks } from '../../../compiler/check/check.ts';
 import type { EmittedFile } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
+import { sha256 } from '../../../compiler/io/sha256.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { sha256 } from '../../../compiler/util/sha256.ts';
 import { inventoryOf, inventoryText, type World } from '../world.ts';
 
 let place = '';

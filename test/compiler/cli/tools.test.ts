@@ -4,7 +4,7 @@
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { sha256 } from '../../../compiler/util/sha256.ts';
+import { sha256 } from '../../../compiler/io/sha256.ts';
 
 import { type Built, built } from '../built.ts';
 import { directoryOf, elsewhere, program, release } from '../tools/programs.ts';

@@ -7,8 +7,8 @@ import { emitBundle } from '../../../compiler/bundle/bundle.ts';
 import { isRecoveryScript } from '../../../compiler/emit/parts.ts';
 import type { EmittedFile } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
+import { sha256 } from '../../../compiler/io/sha256.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { sha256 } from '../../../compiler/util/sha256.ts';
 import { inventoryOf, inventoryText, type World } from '../world.ts';
 
 /** Two of three servers lost. */

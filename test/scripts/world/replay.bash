@@ -10,8 +10,8 @@ bundle_of() {
   printf '%s\n' "${folder}"
 }
 
-# way_to BUNDLE/SCRIPT prints the scripts that run before it. An if-needed script replaces its host's reattachment.
-way_to() {
+# list_scripts_before BUNDLE/SCRIPT prints the scripts that run before it. An if-needed script replaces its host's reattachment.
+list_scripts_before() {
   jq -r --arg path "${1#"${bundle}/"}" '
     [.scripts[] | select(.order != null)] as $turns
     | ($turns[] | select(.path == $path)) as $turn
@@ -27,18 +27,18 @@ play() {
   if (($# == 0)); then
     build_world "${bundle}"
   else
-    kept play_last "$@"
+    cache_world play_last "$@"
   fi
 }
 
 play_last() {
   local -a scripts=("$@")
   play "${scripts[@]:0:$#-1}"
-  act_on "${scripts[-1]}"
+  apply_script "${scripts[-1]}"
 }
 
-# act_on SCRIPT applies it, and fails the test unless it succeeds.
-act_on() {
+# apply_script SCRIPT applies it, and fails the test unless it succeeds.
+apply_script() {
   prepare_machine "$1"
   run_script "${bundle}/$1" --apply "${OPTIONS_FOR[@]}"
   [[ "${status}" == 0 ]] || fail "on the way: $1 ended with ${status}
@@ -69,7 +69,7 @@ world_for() {
   local -a way=()
   bundle="$1"
   plan="${GENERATED}/${bundle}/plan.json"
-  mapfile -t way < <(way_to "$1/$2")
+  mapfile -t way < <(list_scripts_before "$1/$2")
   play "${way[@]}"
   prepare_machine "$2"
 }
@@ -85,7 +85,7 @@ killed_at() {
 }
 
 # Asserts that a dry run changes nothing, that --apply succeeds, and that a second --apply changes nothing.
-look_act_again() {
+assert_lifecycle() {
   fingerprint >"${WORLD}/tmp/before"
   : >"${WORLD}/journal"
   run_script "$1" "${OPTIONS_FOR[@]}"
@@ -99,7 +99,7 @@ look_act_again() {
   assert_ended 0
   assert_line --partial '  Done. Next: '
   assert_sound
-  remember applied
+  save_output applied
   settle
 
   fingerprint | lasting >"${WORLD}/tmp/before"
@@ -110,23 +110,23 @@ look_act_again() {
   settle
   fingerprint | lasting | diff "${WORLD}/tmp/before" - || fail "a second run has changed this: ${output}"
   assert_sound
-  remember again
+  save_output again
 }
 
-# remember NAME saves the last output for tests that get a copy of this world.
-remember() {
+# save_output NAME saves the last output for tests that get a copy of this world.
+save_output() {
   mkdir -p "${WORLD}/said"
   printf '%s\n' "${output}" >"${WORLD}/said/$1"
 }
 
-# proved BUNDLE/SCRIPT [SETUP] builds the world after look_act_again. SETUP replaces world_for.
-proved() {
+# proved BUNDLE/SCRIPT [SETUP] builds the world after assert_lifecycle. SETUP replaces world_for.
+test_lifecycle() {
   bundle=$(bundle_of "$1")
   plan="${GENERATED}/${bundle}/plan.json"
-  kept prove "${1#"${bundle}/"}" "${2:-world_for}"
+  cache_world check_lifecycle "${1#"${bundle}/"}" "${2:-world_for}"
 }
 
-prove() {
+check_lifecycle() {
   "$2" "${bundle}" "$1"
-  look_act_again "${bundle}/$1"
+  assert_lifecycle "${bundle}/$1"
 }

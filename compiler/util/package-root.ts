@@ -1,7 +1,0 @@
-// Locates the directory that holds package.json and templates/.
-
-// The sources have this file in compiler/util/; the build merges it into a chunk directly under dist/.
-export const packageRoot = new URL(
-  import.meta.url.endsWith('.ts') ? '../../' : '../',
-  import.meta.url,
-);
