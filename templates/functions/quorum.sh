@@ -106,7 +106,7 @@ require_valid_fenced_option() {
 require_fencing() {
   local unreachable host typed
   local -a unconfirmed=()
-  unreachable=$(get_other_servers_in unreachable)
+  unreachable=$(get_servers_to_fence)
   for host in ${unreachable}; do
     if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
   done
@@ -130,6 +130,15 @@ require_fencing() {
   log "Confirmed: --fenced ${OPTIONS[--fenced]}"
   require_quorum_lost
   require_fencing
+}
+
+# Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.
+get_servers_to_fence() {
+  local host hold='none'
+  for host in $(get_other_servers_in unreachable); do
+    if has_marker id; then hold=$(probe_remote_hold "${host}"); fi
+    if [[ "${hold}" != 'held' ]]; then echo "${host}"; fi
+  done | paste -sd ' '
 }
 
 # Exits if another running server has, or might have, newer data than this revision.

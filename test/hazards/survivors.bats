@@ -64,3 +64,13 @@ setup() {
   applied "${script}"
   assert_voters host-1 host-2
 }
+
+@test "a rerun of phase 1 does not ask to power off the survivors that it has stopped" {
+  applied "${prepare}" "${fenced[@]}"
+  applied "${prepare}" "${fenced[@]}"
+  set_state service/control-plane_host-3/scale 1
+  refused_with 78 'host-3 is not confirmed as fenced' "${prepare}" "${fenced[@]}"
+  assert_fix '--fenced host-3,host-4,'
+  switch_off host-2
+  refused_with 78 'host-2 is not confirmed as fenced' "${prepare}" "${fenced[@]}"
+}

@@ -55,6 +55,13 @@ get_service_spec() {
   docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
+# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" \
+    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+} 2>/dev/null
+
 # Prints all nodes as a JSON array.
 get_nodes() {
   local listing

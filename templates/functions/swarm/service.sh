@@ -88,10 +88,8 @@ stop_returning_service() { kill_containers; }
 start_returning_service() {
   local replicas
   # Swarm starts a held service by itself, but a rollback may have scaled it down.
-  if replicas=$(with_timeout 3 'docker' service inspect "${SERVICE}" 2>/dev/null \
-    | jq '.[0].Spec.Mode.Replicated.Replicas') && [[ "${replicas}" == 0 ]]; then
-    hold_service "${SERVICE}" "${DATA_DIR}"
-  fi
+  replicas=$(probe_replicas "${SERVICE}")
+  if [[ "${replicas}" == 0 ]]; then hold_service "${SERVICE}" "${DATA_DIR}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
     die 75 "Docker does not start ${SERVICE}: ${LAST_STATE}" \
@@ -138,10 +136,15 @@ retire_service() {
   if is_listed "${service}" "${existing}"; then release_service "${service}" --replicas 0; fi
 }
 
-# Prints `held` if this Swarm controls another host, and so keeps its Control Plane stopped.
+# Prints `held` if this Swarm controls another host and keeps its Control Plane stopped.
 probe_remote_hold() {
   local host="$1"
-  local node_state
+  local replicas node_state
+  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
+  if [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+    return
+  fi
   node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
   if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
 }
