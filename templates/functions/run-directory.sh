@@ -61,13 +61,20 @@ require_no_partial_rollback() {
 
 # What another recovery has set aside here may be the only complete data.
 require_no_unfinished_recovery() {
-  local directory
+  local directory host command='bash recover.sh'
   for directory in plan-recovery/*; do
-    if [[ "${directory}" != "${RUN_DIR}" ]] && is_unfinished_run "${directory}"; then
-      die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
-        "finish it with its own bundle, or roll it back with that bundle's ${UNDO_SCRIPT}"
-    fi
+    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
+    host=$(get_host_of_recovery "${directory##*/}")
+    if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
+    die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
+      "finish it with its own bundle (${command}), or roll it back with that bundle's ${UNDO_SCRIPT}"
   done
+}
+
+# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
+get_host_of_recovery() {
+  local without_cluster="${1#"${CLUSTER}-"}"
+  printf '%s\n' "${without_cluster%-*-*}"
 }
 
 # This also reads the directories that earlier releases left.

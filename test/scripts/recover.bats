@@ -99,3 +99,15 @@ load case
   recover host-4 --yes
   assert_refuses 75 'host-4 is a client host'
 }
+
+@test "a host that is rejoining is led back to its recovery while the recovery host stalls" {
+  world_before before-the-incident/host-1/05-reattach-on-host-2.sh
+  killed_at 'mv * generated.config.json' before-the-incident/host-1/05-reattach-on-host-2.sh
+  bundle='before-the-incident'
+  set_state host/host-1/mute yes
+  recover host-2 --yes
+  assert_refuses 78 'belongs to an unfinished recovery'
+  assert_fix 'bash recover.sh --recovery-host host-1'
+  set_state host/host-1/mute no
+  recovered host-2 'Log in to host-3' --recovery-host host-1
+}

@@ -126,6 +126,10 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
       { ...recoverOn(host), flags: { '--recovery-host': host } },
     ],
   ],
+  [
+    /Fix: finish it with its own bundle \(bash recover\.sh --recovery-host (\S+)\)/u,
+    (situation, host) => addFlag(situation, '--recovery-host', host),
+  ],
   [/Fix: run this command on (\S+)/u, ({ command }, host) => [{ ...command, host }]],
   [
     /ERROR: (\S+) .*\nFix: .*To remove it anyway, stop its Control Plane/u,
