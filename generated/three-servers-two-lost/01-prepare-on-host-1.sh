@@ -35,6 +35,7 @@ readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-1'
 readonly API_URL='http://192.168.104.1:3000'
+readonly PEER_URL='https://192.168.104.1:2380'
 readonly -a OTHER_SERVERS=('host-2' 'host-3')
 readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
 readonly NEXT='02-restore-on-host-1.sh, here on host-1'
@@ -44,6 +45,7 @@ readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive
 readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
 readonly STACK='control-plane'
 readonly STACK_FILE=''
+readonly OWNER='reference'
 readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
@@ -106,6 +108,11 @@ apply() {
     step "1.1, 1.2 Take the verified snapshot from ${BACKUP_FILE}" prepare_snapshot
   fi
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
+    # Databases are down from the revival until phase 4, so what is slow or can fail comes first.
+    if [[ "${SOURCE}" != 'restored' ]]; then
+      step '2.3, 2.4 Restore the snapshot next to the current data' \
+        stage_restored_data --bump-revision 1000000000 --mark-compacted
+    fi
     step "1.3 Revive the Swarm with ${HOST} as its only manager" revive_swarm
   elif [[ "${SWARM_ACTION}" == 'create' ]]; then
     step "1.3 Create a new Swarm and deploy stack ${STACK}, scaled to 0" create_swarm
@@ -540,6 +547,20 @@ get_original_data_dir() {
   if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
 
+# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
+set_owner() {
+  local directory="$1"
+  local original
+  original=$(get_original_data_dir)
+  if [[ "${OWNER}" != 'reference' ]]; then
+    run chown -R "${OWNER}" -- "${directory}"
+  elif [[ -e "${original}" ]]; then
+    run chown -R --reference="${original}" -- "${directory}"
+    run chmod --reference="${original}" -- "${directory}"
+    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
+  fi
+}
+
 etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -647,6 +668,18 @@ require_free_loopback_ports() {
 get_snapshot_revision() {
   local file="$1"
   with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}" | jq -e '.revision | numbers'
+}
+
+# Restores a snapshot as a new cluster whose only member is this host.
+restore_snapshot() {
+  local file="$1" directory="$2" cluster_token="$3"
+  local size
+  local -a options=("${@:4}")
+  size=$(stat -L -c %s -- "${file}")
+  if ((size % 512 == 0)); then options+=(--skip-hash-check); fi # a raw copy of member/snap/db has no checksum
+  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
+    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
+    --initial-cluster-token "${cluster_token}" "${options[@]}"
 }
 
 # Succeeds if the first argument equals one of the others.
@@ -1030,7 +1063,7 @@ require_valid_fenced_option() {
 require_fencing() {
   local unreachable host typed
   local -a unconfirmed=()
-  unreachable=$(get_other_servers_in unreachable)
+  unreachable=$(get_servers_to_fence)
   for host in ${unreachable}; do
     if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
   done
@@ -1056,6 +1089,15 @@ require_fencing() {
   require_fencing
 }
 
+# Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.
+get_servers_to_fence() {
+  local host hold='none'
+  for host in $(get_other_servers_in unreachable); do
+    if has_marker id; then hold=$(probe_remote_hold "${host}"); fi
+    if [[ "${hold}" != 'held' ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
 # Exits if another running server has, or might have, newer data than this revision.
 require_highest_revision() {
   local revision="$1"
@@ -1070,6 +1112,18 @@ require_highest_revision() {
         "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
     fi
   done
+}
+
+# Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
+stage_restored_data() {
+  local -a restore_options=("$@")
+  local staging="${RUN_DIR}/half"
+  begin_own_run
+  run rm -rf -- "${staging:?}"
+  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${RECOVERY_ID}" "${restore_options[@]}"
+  set_owner "${staging}"
+  run find "${staging}" -exec sync -- '{}' +
+  run mv -T -- "${staging}" "${RUN_DIR}/new"
 }
 
 # Markers are entries of RUN_DIR that record how far a recovery has come on this host:
@@ -1131,13 +1185,20 @@ require_no_partial_rollback() {
 
 # What another recovery has set aside here may be the only complete data.
 require_no_unfinished_recovery() {
-  local directory
+  local directory host command='bash recover.sh'
   for directory in plan-recovery/*; do
-    if [[ "${directory}" != "${RUN_DIR}" ]] && is_unfinished_run "${directory}"; then
-      die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
-        "finish it with its own bundle, or roll it back with that bundle's ${UNDO_SCRIPT}"
-    fi
+    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
+    host=$(get_host_of_recovery "${directory##*/}")
+    if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
+    die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
+      "finish it with its own bundle (${command}), or roll it back with that bundle's ${UNDO_SCRIPT}"
   done
+}
+
+# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
+get_host_of_recovery() {
+  local without_cluster="${1#"${CLUSTER}-"}"
+  printf '%s\n' "${without_cluster%-*-*}"
 }
 
 # This also reads the directories that earlier releases left.
@@ -1450,7 +1511,7 @@ prepare_snapshot() {
   run write_file "${RUN_DIR}/source" <<<"${origin}"
 }
 
-remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}"/saving.db*; }
+remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
 
 # Installs the credentials from the opened backup. Differing ones are set aside.
 install_credentials() {
@@ -1655,6 +1716,13 @@ get_service_spec() {
   docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
+# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" \
+    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+} 2>/dev/null
+
 # Prints all nodes as a JSON array.
 get_nodes() {
   local listing
@@ -1690,6 +1758,18 @@ get_pinned_node() {
   local service="$1"
   get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
 }
+
+# Prints the state of the node that a service runs on: ready, down or unknown.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
+  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+  fi
+  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+} 2>/dev/null
 
 # Pins a service to the node of a replacement machine, and drops the node that it replaces.
 pin_service() {
@@ -1908,6 +1988,19 @@ kill_containers() {
   containers=$(get_containers)
   for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
+}
+
+# Prints `held` if this Swarm controls another host and keeps its Control Plane stopped.
+probe_remote_hold() {
+  local host="$1"
+  local replicas node_state
+  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
+  if [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+    return
+  fi
+  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
+  if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
 }
 
 # The mark tells other hosts that a recovery is in progress. It is a node label.

@@ -82,20 +82,13 @@ preflight() {
 }
 
 apply() {
+  # If phase 1 revived the Swarm, it has already done this.
   if [[ ! -e "${RUN_DIR}/new" ]] && ! is_data_set_aside; then
-    step "2.3, 2.4 Restore revision $(<"${RUN_DIR}/revision") as a new cluster, and set its owner" stage_restored_data
+    # Bump the revision, so that no watcher sees it go backwards.
+    step "2.3, 2.4 Restore revision $(<"${RUN_DIR}/revision") as a new cluster, and set its owner" \
+      stage_restored_data --bump-revision 1000000000 --mark-compacted
   fi
-  step "2.2 Swap it in, keeping the old data in ${DATA_DIR}/${RUN_DIR}/before" swap_data
-}
-
-stage_restored_data() {
-  local staging="${RUN_DIR}/half"
-  run rm -rf -- "${staging:?}"
-  # Bump the revision, so that no watcher sees it go backwards.
-  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${RECOVERY_ID}" --bump-revision 1000000000 --mark-compacted
-  set_owner "${staging}"
-  run find "${staging}" -exec sync -- '{}' +
-  run mv -T -- "${staging}" "${RUN_DIR}/new"
+  step "2.2 Swap in the restored data, keeping the old data in ${DATA_DIR}/${RUN_DIR}/before" swap_data
 }
 
 swap_data() {
@@ -266,6 +259,15 @@ get_obstructing_mounts() {
       *) ;;
     esac
   done </proc/self/mountinfo
+}
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  sync -- "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  sync -- "${path%/*}"
 }
 
 # Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
@@ -694,6 +696,18 @@ require_highest_revision() {
   done
 }
 
+# Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
+stage_restored_data() {
+  local -a restore_options=("$@")
+  local staging="${RUN_DIR}/half"
+  begin_own_run
+  run rm -rf -- "${staging:?}"
+  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${RECOVERY_ID}" "${restore_options[@]}"
+  set_owner "${staging}"
+  run find "${staging}" -exec sync -- '{}' +
+  run mv -T -- "${staging}" "${RUN_DIR}/new"
+}
+
 # Markers are entries of RUN_DIR that record how far a recovery has come on this host:
 #   id           it has begun; holds RECOVERY_ID
 #   started      the restored cluster may have accepted writes
@@ -714,6 +728,37 @@ exit_already_done() {
 
 exit_if_done() {
   if has_marker "${SELF##*/}.done"; then exit_already_done; fi
+}
+
+# Begins a recovery under a new ID, unless it has begun. PLAN-N alone can repeat on a rebuilt machine.
+begin_own_run() {
+  local suffix
+  if has_marker id; then
+    RECOVERY_ID=$(<"${RUN_DIR}/id")
+  else
+    suffix=$(openssl rand -hex 6)
+    RECOVERY_ID="${RUN_DIR##*/}.${suffix}"
+  fi
+  begin_run
+}
+
+is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
+
+# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
+begin_run() {
+  local directory suffix
+  if is_current_run; then return; fi
+  if has_marker id; then
+    suffix=$(openssl rand -hex 4)
+    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+  fi
+  for directory in plan-recovery/*; do
+    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
+      run touch -- "${directory}/superseded"
+    fi
+  done
+  run mkdir -p -- "${RUN_DIR}"
+  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
 
 require_matching_incident() {
@@ -851,6 +896,13 @@ get_service_spec() {
   docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
+# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" \
+    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+} 2>/dev/null
+
 probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
 }
@@ -890,10 +942,15 @@ require_service_stopped() {
   fi
 }
 
-# Prints `held` if this Swarm controls another host, and so keeps its Control Plane stopped.
+# Prints `held` if this Swarm controls another host and keeps its Control Plane stopped.
 probe_remote_hold() {
   local host="$1"
-  local node_state
+  local replicas node_state
+  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
+  if [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+    return
+  fi
   node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
   if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
 }

@@ -938,6 +938,13 @@ get_service_spec() {
   docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
+# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" \
+    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+} 2>/dev/null
+
 probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
 }
@@ -977,10 +984,15 @@ require_service_stopped() {
   fi
 }
 
-# Prints `held` if this Swarm controls another host, and so keeps its Control Plane stopped.
+# Prints `held` if this Swarm controls another host and keeps its Control Plane stopped.
 probe_remote_hold() {
   local host="$1"
-  local node_state
+  local replicas node_state
+  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
+  if [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+    return
+  fi
   node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
   if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
 }

@@ -1231,6 +1231,13 @@ get_service_spec() {
   docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
+# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" \
+    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+} 2>/dev/null
+
 # Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
 # the container needs the gate as a bind mount. Labels keep the settings that release_service restores.
 hold_service() {
@@ -1459,10 +1466,8 @@ stop_returning_service() { kill_containers; }
 start_returning_service() {
   local replicas
   # Swarm starts a held service by itself, but a rollback may have scaled it down.
-  if replicas=$(with_timeout 3 'docker' service inspect "${SERVICE}" 2>/dev/null \
-    | jq '.[0].Spec.Mode.Replicated.Replicas') && [[ "${replicas}" == 0 ]]; then
-    hold_service "${SERVICE}" "${DATA_DIR}"
-  fi
+  replicas=$(probe_replicas "${SERVICE}")
+  if [[ "${replicas}" == 0 ]]; then hold_service "${SERVICE}" "${DATA_DIR}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
     die 75 "Docker does not start ${SERVICE}: ${LAST_STATE}" \

@@ -185,7 +185,7 @@ prepare_snapshot() {
   run write_file "${RUN_DIR}/source" <<<"${origin}"
 }
 
-remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}"/saving.db*; }
+remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
 
 # Installs the credentials from the opened backup. Differing ones are set aside.
 install_credentials() {

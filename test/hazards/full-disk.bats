@@ -24,7 +24,7 @@ load ../scripts/case
 }
 
 @test "a disk that fills up in phase 2 is reported even without a log, and etcd/ stays in place" {
-  world_before "${restore}"
+  world_before_full_restore
   rm -- "$(here plan-recovery/log)"
   ln -s /dev/full "$(here plan-recovery/log)"
   fault 'etcdutl snapshot restore*' fail '1 Error: write: no space left on device' 1

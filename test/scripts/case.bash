@@ -65,6 +65,12 @@ world_after() {
   play "${earlier[@]}" "${1#"${bundle}/"}"
 }
 
+# Phase 1 has not revived the Swarm, so phase 2 still has to run etcdutl.
+world_before_full_restore() {
+  world_before "${restore}"
+  applied "${prepare}" "${fenced[@]}"
+}
+
 # host-2 has been reattached, and host-3 has been removed.
 world_with_two_voters() {
   world_after "${reattach}"

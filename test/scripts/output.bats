@@ -12,7 +12,7 @@ load case
 }
 
 @test "commands are in the log, and on the terminal only with --verbose" {
-  world_before "${restore}"
+  world_before_full_restore
   applied "${restore}"
   refute_output --partial etcdutl
   assert [ "${#lines[@]}" -le 5 ]
@@ -22,7 +22,7 @@ load case
 }
 
 @test "a failure names the command, shows its output, and gives the command to run next" {
-  world_before "${restore}"
+  world_before_full_restore
   fault 'etcdutl snapshot restore*' fail '3 Error: input/output error'
   fails 1 'Error: input/output error' "${restore}"
   assert_line --regexp 'ERROR: .*status 3: .*etcdutl snapshot restore plan-recovery/acme-host-1-'
@@ -39,7 +39,7 @@ load case
 }
 
 @test "a tool that fails with one of the scripts' own exit statuses is still reported" {
-  world_before "${restore}"
+  world_before_full_restore
   fault 'etcdutl snapshot restore*' fail '77 Error: permission denied'
   fails 1 'Error: permission denied' "${restore}"
 }

@@ -66,6 +66,8 @@ salvage_fails() {
   fault 'docker swarm init*' run 'give_etcd host-1 old 4400' 1
   applied "${prepare}" "${fenced[@]}"
   assert_equal "$(get_revision "$(run_dir host-1)/snapshot.db")" 4400
+  applied "${restore}"
+  assert_equal "$(get_revision "$(here etcd/member/snap/db)")" 1000004400
 }
 
 @test "a database that is older than the newest raft snapshot is recovered from the log" {
@@ -105,4 +107,19 @@ salvage_fails() {
   set_state node/nd1xhost1/availability drain
   applied "${prepare}" "${fenced[@]}"
   assert_equal "$(get_state node/nd1xhost1/availability)" active
+}
+
+@test "the snapshot is restored before the revival, so that databases are not down meanwhile" {
+  world_after "${prepare}"
+  assert_order 'etcdutl snapshot restore' 'docker swarm init --force-new-cluster'
+  clear_journal
+  applied "${restore}"
+  assert_not_ran 'etcdutl snapshot restore'
+}
+
+@test "a restore that fails leaves the Swarm and its databases alone" {
+  build_world "${three}"
+  fault 'etcdutl snapshot restore*' fail '1 Error: no space left on device'
+  salvage_fails 1 'no space left on device'
+  applied "${prepare}" "${fenced[@]}"
 }

@@ -19,9 +19,10 @@ load case
 }
 
 @test "the restored data has the original's owner and mode" {
-  world_before "${restore}"
+  build_world "${three}"
   chown -R 1234:1235 "$(here etcd)" || skip 'no other users here'
   chmod 0750 "$(here etcd)"
+  applied "${prepare}" "${fenced[@]}"
   applied "${restore}"
   applied "${rewrite}"
   assert_equal "$(stat -c '%u:%g %a' "$(here etcd)")" '1234:1235 750'
