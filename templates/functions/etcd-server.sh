@@ -79,11 +79,13 @@ get_snapshot_revision() {
   with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}" | jq -e '.revision | numbers'
 }
 
-# Restores a snapshot as a new cluster whose only member is this host.
+# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
+# earlier restore had, even on a rebuilt machine.
 restore_snapshot() {
-  local file="$1" directory="$2" cluster_token="$3"
-  local size
-  local -a options=("${@:4}")
+  local file="$1" directory="$2"
+  local size cluster_token
+  local -a options=("${@:3}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)"
   size=$(stat -L -c %s -- "${file}")
   if ((size % 512 == 0)); then options+=(--skip-hash-check); fi # a raw copy of member/snap/db has no checksum
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \

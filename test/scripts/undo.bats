@@ -46,6 +46,13 @@ roll_back_after() {
   already_done "${undo}"
 }
 
+@test "a rollback does not ask for a Swarm that phase 1 has not revived yet" {
+  build_world "${three}"
+  killed_at 'docker swarm init*' "${prepare}" "${fenced[@]}"
+  already_done "${undo}"
+  recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
+}
+
 @test "a rollback is refused for another incident, changed original data or a superseded recovery" {
   world_after "${restore}"
   refused_with 78 'the latest recovery is number 1, not 7' "${undo}" --incident 7
