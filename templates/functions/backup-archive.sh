@@ -101,9 +101,18 @@ get_snapshot_facts() {
       '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
 }
 
+# Prints the voting members in a snapshot. etcd stores each as JSON, and a learner has a further field before its name.
+# A member that was removed shortly before may still be in a free page, which errs on the safe side.
+get_snapshot_voters() {
+  local file="$1"
+  local entries
+  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || entries=''
+  sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
+}
+
 # Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
 open_snapshot() {
-  local file="$1" directory="$2" size created facts trailer_check=''
+  local file="$1" directory="$2" size created facts voters trailer_check=''
   size=$(stat -L -c %s -- "${file}")
   created=$(stat -L -c %Y -- "${file}")
   # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
@@ -118,7 +127,9 @@ open_snapshot() {
     reject_backup "${file}" 'is damaged: its checksum does not match'
   fi
   [[ -n "${facts}" ]] || reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'
-  jq --argjson created "${created}" '. + {$created, host: null}' <<<"${facts}" >"${directory}/manifest.json"
+  voters=$(get_snapshot_voters "${file}")
+  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
+    <<<"${facts}" >"${directory}/manifest.json"
 }
 
 # Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.

@@ -112,6 +112,16 @@ repack() (
   restores "${BACKUPS}/manual.db"
 }
 
+@test "a bare snapshot with a voting member that the inventory lacks is refused" {
+  ctl snapshot save "${WORK}/site/small.db"
+  stop_control_plane
+  etcdutl snapshot restore "${WORK}/site/small.db" --data-dir "${WORK}/site/grown" --name host-1 \
+    --initial-advertise-peer-urls https://192.168.104.1:2380 \
+    --initial-cluster host-1=https://192.168.104.1:2380,host-8=https://192.168.104.8:2380
+  expect 78 'host-8 was a voting member' 01-prepare-on-host-1.sh --from "${WORK}/site/grown/member/snap/db"
+  expect 3 'Preflight checks passed' 01-prepare-on-host-1.sh --from "${WORK}/site/grown/member/snap/db" --fenced host-8
+}
+
 @test "a raw copy of the database is restored" {
   ctl defrag # commits it
   stop_control_plane
