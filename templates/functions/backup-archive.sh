@@ -16,7 +16,7 @@ list_archives() {
 list_backup_files() {
   local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
   local -a newer=() older=()
-  [[ -d "${directory}" ]] || return 0
+  if [[ ! -d "${directory}" ]]; then return 0; fi
   archives=$(list_archives)
   snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
   while IFS= read -r file; do
@@ -33,7 +33,7 @@ list_backup_files() {
 list_backups() {
   local files file revision created summary
   files=$(list_backup_files)
-  [[ -n "${files}" ]] || return 0
+  if [[ -z "${files}" ]]; then return 0; fi
   while IFS= read -r file; do
     if [[ "${file}" == *.db ]]; then
       # etcdutl reads the whole file, which takes too long for a list of large snapshots.
@@ -126,7 +126,7 @@ open_snapshot() {
   if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
     reject_backup "${file}" 'is damaged: its checksum does not match'
   fi
-  [[ -n "${facts}" ]] || reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'
+  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
   voters=$(get_snapshot_voters "${file}")
   jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
     <<<"${facts}" >"${directory}/manifest.json"
@@ -137,18 +137,22 @@ read_archive_head() {
   local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
   if [[ "${format}" == 'archive' ]]; then
     size=$(stat -L -c %s -- "${file}")
-    ((size % 10240 == 0)) || reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
+    if ((size % 10240 != 0)); then reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'; fi
     head -c 16M -- "${file}" >"${target}"
     return
   fi
-  [[ -n "${identity}" ]] || die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
-  [[ -f "${identity}" ]] || die 64 "key file ${identity} not found" 'correct the path after --identity'
+  if [[ -z "${identity}" ]]; then
+    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  fi
+  if [[ ! -f "${identity}" ]]; then die 64 "key file ${identity} not found" 'correct the path after --identity'; fi
   type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
     'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
   # age also fails when head stops reading, so its exit status means nothing here.
   error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
-  [[ -s "${target}" ]] || die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
-    'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+  if [[ ! -s "${target}" ]]; then
+    die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
+      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+  fi
 }
 
 # Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
@@ -159,11 +163,14 @@ unpack_manifest() {
     reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
   fi
   format=$(jq -r .format "${directory}/manifest.json")
-  [[ "${format}" == 'backup/1' ]] || die 78 "${file} has the unknown format ${format}" \
-    'use the bundle that made this backup'
+  if [[ "${format}" != 'backup/1' ]]; then
+    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
+  fi
   cluster=$(jq -r .cluster "${directory}/manifest.json")
-  [[ "${cluster}" == "${CLUSTER}" ]] || die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
-    "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
+  if [[ "${cluster}" != "${CLUSTER}" ]]; then
+    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
+      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
+  fi
 }
 
 # Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
@@ -185,14 +192,16 @@ open_archive() {
   expected=$(jq -r '.files."snapshot.db"' "${manifest}")
   actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
     || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
-  [[ "${actual}" == "${expected}" ]] || reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
+  if [[ "${actual}" != "${expected}" ]]; then
+    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
+  fi
 }
 
 # Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
 # archive, certificates and configuration.
 open_backup() {
   local file="$1" directory="$2" format version ca
-  [[ -f "${file}" ]] || die 78 "backup ${file} not found" 'copy it to this host, or correct the path'
+  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
   mkdir -p -- "${directory}"
   format=$(get_backup_format "${file}")
   if [[ "${format}" == 'snapshot' ]]; then
@@ -201,11 +210,13 @@ open_backup() {
     open_archive "${file}" "${format}" "${directory}"
   fi
   version=$(jq -r .storageVersion "${directory}/manifest.json")
-  [[ "${version}" =~ ^3\.[56](\.|$) ]] || die 78 "${file} has etcd storage version ${version}, not 3.6" \
-    'use a backup that no later etcd release has opened'
+  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
+    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup that no later etcd release has opened'
+  fi
   ca=$(jq -r .ca "${directory}/manifest.json")
-  [[ -n "${ca}" ]] || die 78 "${file} is not a Control Plane backup: it holds no join token" \
-    "use a backup of ${CLUSTER}"
+  if [[ -z "${ca}" ]]; then
+    die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
+  fi
 }
 
 # Writes the etcd snapshot of a backup that open_backup has verified.

@@ -28,7 +28,7 @@ list_lost_instances() {
     | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
       | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
     | while read -r instance directory; do
-      [[ -d "${directory}" ]] || echo "${instance}"
+      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
     done
 }
 

@@ -13,7 +13,7 @@ list_patroni_databases() {
   local config_files=("$@")
   local file
   for file in "${config_files[@]}"; do
-    [[ ! -f "${file}" ]] || sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"
+    if [[ -f "${file}" ]]; then sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"; fi
   done
 }
 
@@ -53,7 +53,7 @@ print_deletion_commands() {
   local database="$1"
   local key commands tls_options=''
   key="$(get_key_root)/resource_state/${database}"
-  ((${#API_TLS[@]} == 0)) || printf -v tls_options '%q ' "${API_TLS[@]}"
+  if ((${#API_TLS[@]} > 0)); then printf -v tls_options '%q ' "${API_TLS[@]}"; fi
   commands=$(
     cat <<EOF
 Only if database ${database} was deleted after the backup, run this as root to delete its entry again:

@@ -105,7 +105,7 @@ require_equal_survivors() {
     directory=$(get_database_directory "${database}")
     compare_survivors "${database}"
     findings=$(jq -r '.findings[]' "${directory}/comparison.json")
-    [[ -n "${findings}" ]] || continue
+    if [[ -z "${findings}" ]]; then continue; fi
     while read -r finding; do
       warn "database ${database}: ${finding}"
     done <<<"${findings}"

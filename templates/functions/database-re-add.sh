@@ -4,7 +4,9 @@ require_host_joined() {
   local host="$1"
   local state
   state=$(probe_host_entry "${host}")
-  [[ "${state}" != absent ]] || die 78 "${host} has not joined the cluster again" "run recover.sh on ${host} first"
+  if [[ "${state}" == absent ]]; then
+    die 78 "${host} has not joined the cluster again" "run recover.sh on ${host} first"
+  fi
   wait_for "${DEADLINE_API}" "${host} to be up" up probe_host_entry "${host}"
 }
 
@@ -16,7 +18,7 @@ plan_lost_instance_removals() {
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")
     lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
-    [[ -n "${lost}" ]] || continue
+    if [[ -z "${lost}" ]]; then continue; fi
     if jq -e --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
       "${directory}/database.json" >/dev/null; then
       warn "skipping database ${database}: no other host has a running instance to copy from"
@@ -47,7 +49,7 @@ plan_additions() {
       '.hosts[$host] or (.voters and $voters / "\n" - .voters != [])' \
       "${directory}/record.json" >/dev/null || continue
     base_file="${directory}/removal.json"
-    [[ -e "${base_file}" ]] || base_file="${directory}/request.json"
+    if [[ ! -e "${base_file}" ]]; then base_file="${directory}/request.json"; fi
     build_addition_request "${host}" "${directory}/record.json" <"${base_file}" >"${directory}/addition.json"
     require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
     if jq -e 'any(.spec.nodes[]; has("source_node"))' "${directory}/addition.json" >/dev/null; then
@@ -57,7 +59,7 @@ plan_additions() {
     ADDITIONS+=("${database}")
   done
 
-  [[ -n "${copied}" ]] || return 0
+  if [[ -z "${copied}" ]]; then return 0; fi
   warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"
   if [[ -z "${OPTIONS['--writes-paused']:-}" ]]; then
     die 78 "adding a node to ${copied} requires confirmation that writes are paused" \
@@ -106,11 +108,13 @@ require_source_node() {
 select_databases() {
   local database
   local -a selected=()
-  [[ -n "${OPTIONS[--database]:-}" ]] || return 0
+  if [[ -z "${OPTIONS[--database]:-}" ]]; then return 0; fi
   for database in "${DATABASES[@]}"; do
     if is_listed "${database}" "${OPTIONS[--database]:-}"; then selected+=("${database}"); fi
   done
-  ((${#selected[@]} > 0)) || die 64 "there is no database ${OPTIONS[--database]}" "choose from: ${DATABASES[*]}"
+  if ((${#selected[@]} == 0)); then
+    die 64 "there is no database ${OPTIONS[--database]}" "choose from: ${DATABASES[*]}"
+  fi
   DATABASES=("${selected[@]}")
 }
 

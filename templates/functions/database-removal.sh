@@ -57,10 +57,10 @@ plan_removals() {
       ($named / "," - [input.hosts[] | select(.status.state | IN("unreachable", "unknown") | not).id]) as $gone
       | [input | (.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
       | map(select(IN($gone[]))) | unique | join(",")' "${SCRATCH}/hosts.json" "${directory}/database.json")
-    [[ -n "${hosts}" ]] || continue
+    if [[ -z "${hosts}" ]]; then continue; fi
     # If this host is a new machine, its own missing instances would make the update fail.
     lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
-    [[ -z "${lost}" ]] || require_all_instances_lost "${database}" "${lost}"
+    if [[ -n "${lost}" ]]; then require_all_instances_lost "${database}" "${lost}"; fi
     plan_removal "${database}" "${hosts}${lost:+,${HOST}}" 'add --also'
     REMOVALS+=("${database}")
   done
@@ -133,7 +133,7 @@ build_removal_record() {
 # Saves every database's spec, without secrets, as it was before the first removal.
 save_database_specs() {
   local database directory
-  [[ ! -e "${RUN_DIR}/specs" ]] || return 0
+  if [[ -e "${RUN_DIR}/specs" ]]; then return 0; fi
   run mkdir -p -- "${RUN_DIR}/specs.new"
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")
@@ -163,7 +163,7 @@ remove_database_hosts() {
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
   findings=$(jq -r '.findings[]' "${directory}/comparison.json")
-  [[ -z "${findings}" ]] || add_repair_note "${database}" "${findings}"
+  if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
   record=$(build_removal_record "${directory}")
   put_removal_record "${database}" <<<"${record}"
   update_database "${database}" "remove_host=${hosts//,/'&remove_host='}" "${directory}/removal.json"
@@ -182,7 +182,7 @@ remove_host_entry() {
   local member_ids member_id state task=''
   forget_finished_updates
   state=$(probe_host_entry "${host}")
-  [[ "${state}" == 'absent' ]] || task=$(run_api_task DELETE "/v1/hosts/${host}")
+  if [[ "${state}" != 'absent' ]]; then task=$(run_api_task DELETE "/v1/hosts/${host}"); fi
   if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
     wait_for_task "the removal of ${host}" "/v1/hosts/${host}/tasks/${task}"
     require_completed_task "the removal of ${host}"

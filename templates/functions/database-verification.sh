@@ -3,7 +3,7 @@
 # Records the databases and instances that had already failed, so that they do not fail verification.
 record_database_state() {
   local file="${RUN_DIR}/failed-before"
-  [[ ! -e "${file}" ]] || return 0
+  if [[ -e "${file}" ]]; then return 0; fi
   get_databases | jq -r '.[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
     || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   run mv -T -- "${file}.new" "${file}"
@@ -75,7 +75,7 @@ assess_database() {
 # Prints the current row of every database. Fails if anything could not be read.
 get_database_rows() {
   local databases database response stopped lost failed_before=''
-  [[ ! -e "${RUN_DIR}/failed-before" ]] || failed_before=$(<"${RUN_DIR}/failed-before")
+  if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
   databases=$(list_databases) || return
   for database in ${databases}; do
     response=$(get_database "${database}") || return
@@ -115,7 +115,7 @@ sample_databases() {
       waiting=$(jq -r --argjson left "$((started + DEADLINE_FRESH - now))" \
         'map(select(.unconfirmed or (.problems != [] and $left > 0)).id) | join(", ")' <<<"${summary}")
       if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH && extra_samples-- == 0)); then break; fi
-      [[ "${waiting}" == "${reported}" ]] || info "Watching the instances and subscriptions of ${waiting}"
+      if [[ "${waiting}" != "${reported}" ]]; then info "Watching the instances and subscriptions of ${waiting}"; fi
       reported="${waiting}"
     elif ((now - started >= DEADLINE_FRESH)); then
       die 75 "could not read the databases from ${RECOVERY_API}" \

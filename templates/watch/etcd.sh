@@ -137,7 +137,7 @@ check_quorum() {
 }
 
 check_membership() {
-  ((${#VOTERS[@]} > 0)) || return 0 # check_quorum has reported it
+  if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has reported it
   add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
   if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
     add_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
@@ -147,7 +147,7 @@ check_membership() {
 # With an alarm, etcd keeps its leader but rejects writes.
 check_storage() {
   local response alarm_help='Whether etcd has raised an alarm.' size quota percent
-  [[ -n "${HEALTHY_URL}" ]] || return 0 # check_quorum has reported it
+  if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has reported it
   response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
   if [[ "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then
     add_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"

@@ -5,7 +5,7 @@ enter_own_data_dir() {
   local row host data_dir config
   for row in "${ENDPOINTS[@]}"; do
     read -r host _ _ _ _ _ _ data_dir <<<"${row}"
-    [[ -r "${data_dir}/generated.config.json" ]] || continue
+    if [[ ! -r "${data_dir}/generated.config.json" ]]; then continue; fi
     read -rd '' config <"${data_dir}/generated.config.json"
     if [[ "${config}" == *"\"host-${host}\""* ]] && cd -- "${data_dir}"; then
       HOST="${host}"
@@ -86,7 +86,7 @@ check_api_certificates() {
 # Prints a field of a status file that a backup or a rehearsal has written.
 get_status_field() {
   local file="plan-recovery/$1" field="$2" key value
-  [[ -r "${file}" ]] || return
+  if [[ ! -r "${file}" ]]; then return 1; fi
   while read -r key value; do
     if [[ "${key}" == "${field}" ]]; then
       printf '%s\n' "${value}"
@@ -148,7 +148,7 @@ check_rehearsal() {
   local timestamp result
   timestamp=$(get_status_field rehearsal time)
   check_age rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
-  [[ -n "${timestamp}" ]] || return 0
+  if [[ -z "${timestamp}" ]]; then return 0; fi
   result=$(get_status_field rehearsal result)
   add_flag rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'
   if [[ "${result}" == 'passed' ]]; then
@@ -162,7 +162,7 @@ check_rehearsal() {
 check_node_pins() {
   local stack_file="$1" pins nodes swarm_info id fix='correct it'
   local -a stale=()
-  [[ -f "${stack_file}" ]] || return 0 # usually only one manager has it
+  if [[ ! -f "${stack_file}" ]]; then return 0; fi # usually only one manager has it
   stack_file=$(realpath -s -- "${stack_file}")
   pins=$(sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | grep -oE 'node\.id *== *[[:alnum:]-]+' | sed 's/.*[= ]//' | sort -u)
   if ! nodes=$(timeout -k 1 3 'docker' node ls --quiet 2>/dev/null); then

@@ -36,7 +36,7 @@ export_stack_file() {
   local listing
   local -a services
   listing=$(docker_once service ls --quiet --filter "label=com.docker.stack.namespace=${STACK}") || return
-  [[ -n "${listing}" ]] || return
+  if [[ -z "${listing}" ]]; then return 1; fi
   mapfile -t services <<<"${listing}"
   docker_once service inspect "${services[@]}" | render_stack_file
 }
@@ -60,7 +60,7 @@ list_service_files() {
   printf '%s\n' "${config}"
   {
     jq -r '.[0].Config.Env[]?' <<<"${container}" | filter_tls_variables
-    [[ -z "${config}" ]] || list_configured_files "${config}"
+    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
   } | map_container_paths "${mounts}"
 }
 

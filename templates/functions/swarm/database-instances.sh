@@ -5,7 +5,7 @@ get_database_services() {
   local service_ids
   local -a services
   service_ids=$(docker service ls --quiet --filter label=pgedge.database.id) || return
-  [[ -n "${service_ids}" ]] || return 0
+  if [[ -z "${service_ids}" ]]; then return 0; fi
   mapfile -t services <<<"${service_ids}"
   docker service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }

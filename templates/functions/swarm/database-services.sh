@@ -6,7 +6,7 @@
 restore_database_services() {
   local databases database node_ids nodes
   databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  [[ -n "${databases}" ]] || return 0
+  if [[ -z "${databases}" ]]; then return 0; fi
   node_ids=$(docker node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
   nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
@@ -24,7 +24,7 @@ repin_database_services() {
   changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
     .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
     | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
-  [[ -n "${changes}" ]] || return 0
+  if [[ -z "${changes}" ]]; then return 0; fi
   while read -r service old_constraint new_constraint; do
     run docker service update --detach --no-resolve-image \
       --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
@@ -35,12 +35,12 @@ restore_database() {
   local database="$1" nodes="$2"
   local resources stopped networks services requests kind name body
   resources=$(get_database_resources "${database}") || die_unreadable "${database}"
-  [[ "${resources}" != '{}' ]] || return 0
+  if [[ "${resources}" == '{}' ]]; then return 0; fi
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker network ls --format '{{.Name}}')
   services=$(get_service_names)
   requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
-  [[ -n "${requests}" ]] || return 0
+  if [[ -z "${requests}" ]]; then return 0; fi
   while read -r kind name body; do
     create_swarm_object "${kind}" "${name}" <<<"${body}"
   done <<<"${requests}"

@@ -4,7 +4,7 @@
 list_deployed_databases() {
   local unit_file config_file
   for unit_file in /etc/systemd/system/patroni-*.service; do
-    [[ -f "${unit_file}" ]] || continue
+    if [[ ! -f "${unit_file}" ]]; then continue; fi
     config_file=$(sed -nE 's/^ExecStart=[^ ]+ //p' -- "${unit_file}")
     list_patroni_databases "${config_file}"
   done

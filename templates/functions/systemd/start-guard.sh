@@ -82,6 +82,6 @@ has_recovered_without() {
   response=$(timeout 10 curl -q -sf --globoff --noproxy '*' --connect-timeout 2.5 --max-time 8 --http1.1 --include \
     --cacert certificates/ca.crt --cert certificates/etcd-user.crt --key certificates/etcd-user.key \
     "${peer_url}/members") || return
-  [[ "${response,,}" =~ x-etcd-cluster-id:\ ([0-9a-f]+) ]] || return
+  if [[ ! "${response,,}" =~ x-etcd-cluster-id:\ ([0-9a-f]+) ]]; then return 1; fi
   [[ "${BASH_REMATCH[1]}" != "${cluster_id}" && "${response}" != *"\"name\":\"${host}\""* ]]
 }
