@@ -48,6 +48,7 @@ list_stopped_instances() {
 # Prints what earlier scripts recorded about a database, or an empty record:
 #   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
 #   voters   the etcd members at the last update, which are the only ones in patroni.yaml
+#   deleted  the complete spec of a database that had no node left, from the moment its deletion began
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
   local database="$1" database_file="$2"

@@ -62,7 +62,7 @@ Only if database ${database} was deleted after the backup, run this as root to d
     export ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
     export ETCDCTL_USER="\$(jq -r '.etcd_username + ":" + .etcd_password' generated.config.json)"
     etcdctl get -w json ${key@Q} | jq -r '.kvs[0].value' | base64 -d | gzip -cdf |
-      jq -c '.state.resources |= with_entries(select(.key | test("^monitor|patroni_cluster")))' |
+      jq -c '.state.resources |= with_entries(select(.key | test("^monitor|^scheduler|patroni_cluster")))' |
       etcdctl put ${key@Q}
     curl ${tls_options}-g -X DELETE '${RECOVERY_API}/v1/databases/${database}?force=true'
 EOF

@@ -45,12 +45,12 @@ probe_host_entry() {
     || echo unknown
 }
 
-# Sets REMOVALS to the databases that have anything on the given hosts, and checks all of their updates
-# before the first one is sent. A named host that is up stays in its databases.
+# Finds the databases that have anything on the given hosts, and checks all of their updates before the first one is
+# sent. Sets REMOVALS to those with a surviving node, and DELETIONS to the rest. A named host that is up stays.
 plan_removals() {
   local named_hosts="$1"
   local database directory hosts lost
-  REMOVALS=()
+  REMOVALS=() DELETIONS=()
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")
     hosts=$(jq -nr --arg named "${named_hosts}" '
@@ -60,10 +60,18 @@ plan_removals() {
     if [[ -z "${hosts}" ]]; then continue; fi
     # If this host is a new machine, its own missing instances would make the update fail.
     lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
-    if [[ -n "${lost}" ]]; then require_all_instances_lost "${database}" "${lost}"; fi
-    plan_removal "${database}" "${hosts}${lost:+,${HOST}}" 'add --also'
-    REMOVALS+=("${database}")
+    if [[ -n "${lost}" ]]; then
+      require_all_instances_lost "${database}" "${lost}"
+      hosts+=",${HOST}"
+    fi
+    if is_being_deleted "${database}" || ! has_node_outside "${database}" "${hosts}"; then
+      DELETIONS+=("${database}")
+    else
+      plan_removal "${database}" "${hosts}" 'add --also'
+      REMOVALS+=("${database}")
+    fi
   done
+  require_consent_to_delete "${DELETIONS[@]}"
   require_equal_survivors "${REMOVALS[@]}"
 }
 
@@ -92,10 +100,6 @@ plan_removal() {
   fi
   echo "${hosts}" >"${directory}/removed-hosts"
   build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/removal.json"
-  if jq -e '.spec.nodes == []' "${directory}/removal.json" >/dev/null; then
-    die 78 "database ${database} is only on hosts that are gone (${hosts})" \
-      'bring one of them back, or restore a database backup on another host'
-  fi
   require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
 
   # Promoting a replica takes about a minute, and an update fails until then. A failed database may never

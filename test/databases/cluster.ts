@@ -87,7 +87,9 @@ export function respond(cluster: Cluster, method: string, path: string, body: st
 function readApi(cluster: Cluster, path: string): unknown {
   const { database, samples, hosts, tasks } = cluster;
   if (path === '/v1/hosts') return { hosts };
-  if (path === '/v1/databases') return { databases: [{ ...database, spec: undefined }] };
+  if (path === '/v1/databases') {
+    return { databases: database.state === 'deleted' ? [] : [{ ...database, spec: undefined }] };
+  }
   if (path.endsWith('/tasks')) return { tasks };
   if (path.endsWith('/tasks/t')) return cluster.task;
   return samples[cluster.reads++ % samples.length] ?? database;
@@ -95,7 +97,9 @@ function readApi(cluster: Cluster, path: string): unknown {
 
 function changeApi(cluster: Cluster, method: string, path: string, body: string): unknown {
   const { database, hosts } = cluster;
-  if (method === 'DELETE') {
+  if (method === 'DELETE' && path.startsWith('/v1/databases/')) {
+    database.state = cluster.task.status === 'completed' ? 'deleted' : 'failed';
+  } else if (method === 'DELETE') {
     cluster.hosts = hosts.filter(({ id }) => path !== `/v1/hosts/${id}`);
   } else {
     // The real one also stores the new spec before its task runs.

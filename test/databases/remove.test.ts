@@ -7,6 +7,7 @@ import { expectExit, startHost } from './host.ts';
 import { shownSpec, storedSpec } from './specs.ts';
 
 const update = 'POST /v1/databases/db1?remove_host=host-2';
+const deletion = 'DELETE /v1/databases/db1?force=true';
 const removal = 'DELETE /v1/hosts/host-2';
 
 async function loseHost2(orchestrator?: 'systemd') {
@@ -126,11 +127,58 @@ test('a recovery host that still has one of its instances does not leave', async
   expectExit(await run('re-add-host-1'), 78, 'mount the missing disk');
 });
 
-test('refuses to drop the last node', async () => {
-  const { cluster, remove } = await loseHost2();
-  cluster.database.spec.nodes = shownSpec.nodes.slice(1);
-  expectExit(await remove(), 78, 'is only on hosts that are gone');
+/** db1 had one node, on host-2. */
+async function loseLastNode(orchestrator?: 'systemd') {
+  const host = await loseHost2(orchestrator);
+  const { cluster } = host;
+  cluster.database.spec = { ...shownSpec, nodes: shownSpec.nodes.slice(1) };
+  cluster.etcd.set('/database_specs/db1', JSON.stringify({ ...storedSpec, nodes: [] }));
+  const stored = JSON.parse(cluster.etcd.get('/resource_state/db1') ?? '');
+  Object.assign(stored.state.resources, { 'common.patroni_cluster': {}, 'scheduler.job': {} });
+  cluster.etcd.set('/resource_state/db1', JSON.stringify(stored));
+  return host;
+}
+
+test('a database without a surviving node is deleted only when it is named', async () => {
+  const { cluster, run, remove, read } = await loseLastNode();
+  cluster.docker['service ls'] = 'service-1';
+  expectExit(await remove('--delete-database', 'db11'), 78, 'add --delete-database db1');
+  expectExit(await run('remove-host-2', '--delete-database', 'db1'), 3, 'Delete database db1');
+  expect(cluster.changes).toEqual([]);
+
+  expectExit(await remove('--delete-database', 'db1'), 0, 'restore_config');
+  expect(cluster.changes).toEqual([deletion, removal]);
+  expect(cluster.commands).toContain('docker service rm service-1');
+  const { resources } = JSON.parse(cluster.etcd.get('/resource_state/db1') ?? '').state;
+  expect(Object.keys(resources)).toEqual([
+    'swarm.network',
+    'common.patroni_cluster',
+    'scheduler.job',
+  ]);
+  expect(JSON.parse(read('plan-recovery/run/specs/db1')).spec.nodes).toHaveLength(1);
+  expect(cluster.etcd.get('plan-recovery/removed/db1')).toContain('secret-3');
 });
+
+test('--delete-database spares a database that has a surviving node', async () => {
+  const { cluster, remove } = await loseHost2();
+  expectExit(await remove('--delete-database', 'db1'), 0);
+  expect(cluster.changes).toEqual([update, removal]);
+});
+
+test.each([undefined, 'systemd'] as const)(
+  'a deletion that failed is repeated, and keeps the host until then (%s)',
+  async (orchestrator) => {
+    const { cluster, remove, loseInstanceData } = await loseLastNode(orchestrator);
+    // Once its resources are forgotten, nothing else shows that n1 has lost its data too.
+    cluster.database.spec = shownSpec;
+    loseInstanceData();
+    cluster.task = { status: 'failed' };
+    expectExit(await remove('--delete-database', 'db1'), 1, 'the deletion of db1 failed');
+    cluster.task = { status: 'completed' };
+    expectExit(await remove(), 0);
+    expect(cluster.changes).toEqual([deletion, deletion, removal]);
+  },
+);
 
 test('a service from Control Plane 0.7 needs --connect-as', async () => {
   const { cluster, remove } = await loseHost2();

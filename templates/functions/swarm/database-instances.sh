@@ -16,6 +16,13 @@ list_deployed_databases() {
   get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
 }
 
+remove_database_services() {
+  local database="$1"
+  local service_ids service_id
+  service_ids=$(docker service ls --quiet --filter "label=pgedge.database.id=${database}")
+  for service_id in ${service_ids}; do run docker service rm "${service_id}"; done
+}
+
 describe_stopping_instances() {
   local database="$1"
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""

@@ -10,6 +10,9 @@ list_deployed_databases() {
   done
 }
 
+# The units of a lost database were lost with its hosts.
+remove_database_services() { :; }
+
 describe_stopping_instances() {
   local database="$1"
   echo "run \"systemctl stop 'patroni-${database}-n[0-9]*'\" on each of its hosts"

@@ -9,7 +9,7 @@ import { createDatabase, type Database } from './databases.ts';
 import { startIncident } from './incident.ts';
 import { type Situation, situations } from './situations.ts';
 
-const databases: readonly Database[] = [
+const usualDatabases: readonly Database[] = [
   {
     id: 'db1',
     nodes: [1, 2, 3].map((n) => ({ name: `n${n}`, port: 5432, host_ids: [`host-${n}`] })),
@@ -29,6 +29,7 @@ export const spockScenarios: readonly Scenario[] =
       }));
 
 async function runSituation(stage: Stage, situation: Situation): Promise<Outcome> {
+  const { databases = usualDatabases } = situation;
   const cluster = await createSpockCluster(stage);
   await Promise.all(databases.map((database) => createDatabase(cluster, database)));
   const bundle = await compileHealthyBundle(cluster, { stackFile });

@@ -14,6 +14,8 @@ import type { Incident } from './incident.ts';
 export type Situation = {
   readonly name: string;
   readonly run: (incident: Incident) => Promise<void>;
+  /** The databases that are written to, if not the usual two. */
+  readonly databases?: readonly Database[];
   /** The nodes that are expected to miss rows, as DATABASE/NODE. */
   readonly behind?: readonly string[];
 };
@@ -21,12 +23,27 @@ export type Situation = {
 const recover = 'bash recover.sh --yes';
 const restore = `${recover} --fenced host-2,host-3`;
 
+/** The primary of n1 is on a host that will be lost, and its replica on the survivor. */
+const provider = { name: 'n1', port: 5432, host_ids: ['host-2', 'host-1'] };
+const subscriber = { name: 'n2', port: 5433, host_ids: ['host-1'] };
+
 export const situations: readonly Situation[] = [
   { name: 'return', run: bothHostsReturn },
   { name: 'replaced', run: oneHostIsReplaced, behind: ['db1/n2'] },
   { name: 'new-swarm', run: swarmIsLost },
   { name: 'old-backup', run: backupIsOlder },
   { name: 'new-machine', run: recoveryHostIsReplaced },
+  {
+    name: 'failover',
+    run: replicaLacksItsSlot,
+    databases: [{ id: 'db1', nodes: [provider, subscriber] }],
+    behind: ['db1/n2'],
+  },
+  {
+    name: 'last-node',
+    run: databaseLosesEveryNode,
+    databases: [{ id: 'db1', nodes: [subscriber] }],
+  },
 ];
 
 async function bothHostsReturn(incident: Incident): Promise<void> {
@@ -112,6 +129,49 @@ async function recoveryHostIsReplaced(incident: Incident): Promise<void> {
   await bringBack(incident, twoOfThree);
   assert.match(await type('host-1', recover, 75), /re-add-host-1-on-host-1\.sh/u);
   await reAdd(incident, 'host-1', '--accept-divergence db1');
+}
+
+async function replicaLacksItsSlot(incident: Incident): Promise<void> {
+  const { cluster, type } = incident;
+  const [slot] = await query(cluster, subscriber, 'SELECT sub_slot_name FROM spock.subscription');
+  await loseQuorum(incident, twoOfThree);
+  await type('host-1', restore);
+  // Whether a young replica has a copy of the slot is a matter of timing, so make sure that it has none.
+  await query(
+    cluster,
+    provider,
+    `SELECT pg_terminate_backend(active_pid, 5000), pg_drop_replication_slot(slot_name)
+      FROM pg_replication_slots WHERE slot_name = '${slot}'`,
+  );
+  await bringBack(incident, twoOfThree);
+  const report = await type('host-1', recover, 75);
+  assert.match(report, /db1 +BROKEN .* replication from n1 to n2 is down/u);
+  // The runbook's remedy.
+  await query(
+    cluster,
+    provider,
+    `SELECT pg_create_logical_replication_slot('${slot}', 'spock_output')`,
+  );
+  assert.match(await type('host-1', recover), /db1 +ok +2\/2 +1\/1 +2\/2/u);
+}
+
+async function databaseLosesEveryNode(incident: Incident): Promise<void> {
+  const { stage, cluster, bundle, type } = incident;
+  const lost: Database = { id: 'lost', nodes: [{ name: 'n1', port: 5440, host_ids: twoOfThree }] };
+  await createDatabase(cluster, lost);
+  await loseQuorum(incident, twoOfThree);
+  await type('host-1', restore);
+  const remove = `${recover} --gone host-2,host-3`;
+  assert.match(await type('host-1', remove, 78), /add --delete-database lost/u);
+  await type('host-1', `${remove} --delete-database lost`);
+  for (const host of twoOfThree) {
+    await replaceHost(stage, cluster, host, bundle);
+    await pullPostgres(cluster, host);
+    await bringBack(incident, [host]);
+  }
+  // Nothing of the old database may be in the way of a new one with its id.
+  await createDatabase(cluster, lost);
+  assert.match(await type('host-1', recover), /lost +ok +1\/1 +1\/1/u);
 }
 
 /** The operator logs in a minute later. By then, nodes that have a replica are read-only. */
