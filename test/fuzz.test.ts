@@ -19,7 +19,7 @@ import { buildPlans } from '../compiler/pipeline/compile.ts';
 import { planDigest, toCanonicalJson } from '../compiler/plan/digest.ts';
 import type { Plan } from '../compiler/plan/ir.ts';
 import { readPlan } from '../compiler/plan/read.ts';
-import { inventoryText, type World } from './compiler/world.ts';
+import { inventoryText, type World } from './compiler/inventories.ts';
 import { fc } from './tools/property.ts';
 
 const runs = Number(process.env.PLAN_FUZZ ?? 150);

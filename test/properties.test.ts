@@ -9,7 +9,7 @@ import { parseInventory } from '../compiler/inventory/parse.ts';
 import { buildPlans } from '../compiler/pipeline/compile.ts';
 import type { Plan, Role, Script } from '../compiler/plan/ir.ts';
 import { readPlan } from '../compiler/plan/read.ts';
-import { inventoryText, type World } from './compiler/world.ts';
+import { inventoryText, type World } from './compiler/inventories.ts';
 import { fc } from './tools/property.ts';
 
 const templates = loadTemplates();

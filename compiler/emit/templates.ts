@@ -8,6 +8,7 @@ import { convertTemplateToHtml } from './runbook/markdown.ts';
 export type Templates = ReturnType<typeof loadTemplates>;
 
 const folder = new URL('templates/', packageRoot);
+const sharedFunctions = ['functions/', 'functions/backups/', 'functions/databases/'];
 
 export function loadTemplates() {
   const read = (name: string) => readFileSync(new URL(name, folder), 'utf8');
@@ -33,8 +34,8 @@ export function loadTemplates() {
     runtime: read('runtime.sh').trimEnd(),
     /** The functions that scripts can call, for each orchestrator. */
     library: {
-      swarm: readBash('functions/', 'functions/swarm/'),
-      systemd: readBash('functions/', 'functions/systemd/'),
+      swarm: readBash(...sharedFunctions, 'functions/swarm/'),
+      systemd: readBash(...sharedFunctions, 'functions/systemd/'),
     },
     recover: read('recover.sh.hbs'),
     recoverAny: read('recover-any.sh.hbs'),

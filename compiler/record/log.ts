@@ -1,6 +1,6 @@
 // Extracts the start and end of each run from plan-recovery/log, whose lines are `TIME  SCRIPT  MESSAGE`.
 
-import type { Entry } from './read.ts';
+import type { Entry } from './entry.ts';
 
 const logLine = /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d[+-]\d{4}) {2}(\S+-on-(\S+)\.sh) {2}(.*)$/gmu;
 

@@ -2,7 +2,7 @@
 
 import { compareText } from '../text/characters.ts';
 import { pluralize } from '../text/pluralize.ts';
-import type { Entry } from './read.ts';
+import type { Entry } from './entry.ts';
 
 /** One run with --apply. The result fields are null if it was interrupted. */
 interface Run {

@@ -14,7 +14,7 @@ import { buildRunbookView } from '../../compiler/emit/runbook/runbook.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
 import { buildPlans } from '../../compiler/pipeline/compile.ts';
-import { pagesOf } from '../compiler/world.ts';
+import { pagesOf } from '../compiler/inventories.ts';
 import { examples, generated } from '../goldens.ts';
 import { startChromium } from './chromium.ts';
 import { focused, overflowing, reachable, shown } from './in-page.ts';

@@ -163,7 +163,7 @@ describe.each(releases)('of %s', (commit) => {
     }
   });
 
-  test('plan verify and plan pack: as stated, with the scripts for each host', async () => {
+  test('plan verify and plan pack: the checksums match, with the scripts for each host', async () => {
     for (const name of ['lost', 'before-the-incident']) {
       const out = join(place, `${commit}-${name}-packed`);
       const packed = await packBundle(bundle(name), { out, key: null, progress: () => {} });
@@ -177,7 +177,7 @@ describe.each(releases)('of %s', (commit) => {
     }
   });
 
-  test('plan review: every digest is as stated', async () => {
+  test('plan review: every checksum matches', async () => {
     for (const name of ['lost', 'before-the-incident']) {
       expect(await reviewBundle(bundle(name), null)).toMatchObject({ exit: 0, diagnostics: [] });
     }

@@ -119,7 +119,7 @@ async function verifyKnown(
       throw new Error(`${key} is ${seen ?? 'absent'}`);
     }
   }
-  return `${baseline.known.size - lost.size} keys there, ${lost.size} lost as stated`;
+  return `${baseline.known.size - lost.size} keys present, ${lost.size} lost as reported`;
 }
 
 async function knownFrom(host: Host, recovery: Host): Promise<ReadonlyMap<string, string>> {

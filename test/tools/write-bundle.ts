@@ -1,4 +1,4 @@
-// Files of a bundle -> a directory, as `plan compile --no-lint` writes it.
+// Writes a bundle's files to a directory, as `plan compile --no-lint` does.
 
 import type { Contents } from '../../compiler/bundle/bundle.ts';
 import { deliverBundle } from '../../compiler/bundle/deliver.ts';

@@ -3,7 +3,7 @@ import { emitBundle, emitPlanBundle, readManifest } from '../../../compiler/bund
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { sha256 } from '../../../compiler/io/sha256.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { inventoryOf, inventoryText, planOf, type World } from '../world.ts';
+import { inventoryOf, inventoryText, planOf, type World } from '../inventories.ts';
 
 const templates = loadTemplates();
 const declared: World = { servers: ['alive', 'returning', 'returning'] };

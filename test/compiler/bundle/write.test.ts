@@ -26,7 +26,7 @@ import type { EmittedFile } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { sha256 } from '../../../compiler/io/sha256.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { inventoryOf, inventoryText, type World } from '../world.ts';
+import { inventoryOf, inventoryText, type World } from '../inventories.ts';
 
 let place = '';
 beforeEach(() => {

@@ -1,5 +1,5 @@
 // @module-tag slow
-// The commands that only look, and the forms in which all of them report.
+// The read-only commands, and the output formats of all commands.
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import type { Log } from 'sarif';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { codes } from '../../../compiler/diagnostics/codes.ts';
 import { type Built, built } from '../built.ts';
-import { inventoryText } from '../world.ts';
+import { inventoryText } from '../inventories.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 

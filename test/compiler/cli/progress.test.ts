@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { progressLine } from '../../../compiler/cli/progress.ts';
 import { canRewrite, colourOn } from '../../../compiler/cli/terminal.ts';
 import { type Built, built } from '../built.ts';
-import { inventoryText } from '../world.ts';
+import { inventoryText } from '../inventories.ts';
 
 let place = '';
 let cli = '';

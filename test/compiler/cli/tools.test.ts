@@ -7,8 +7,8 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { sha256 } from '../../../compiler/io/sha256.ts';
 
 import { type Built, built } from '../built.ts';
+import { inventoryText } from '../inventories.ts';
 import { directoryOf, elsewhere, program, release } from '../tools/programs.ts';
-import { inventoryText } from '../world.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { buildGuideRows } from '../../../compiler/emit/runbook/guide.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
-import { planOf, type World } from '../world.ts';
+import { planOf, type World } from '../inventories.ts';
 
 const templates = loadTemplates();
 const saved = { snapshot: { source: 'saved', path: '/b/s.db' } };

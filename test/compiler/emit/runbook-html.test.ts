@@ -7,7 +7,7 @@ import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
 import { fc } from '../../tools/property.ts';
-import { inventoryText, pagesOf, planOf, type World } from '../world.ts';
+import { inventoryText, pagesOf, planOf, type World } from '../inventories.ts';
 
 const templates = loadTemplates();
 const mixed: World = {

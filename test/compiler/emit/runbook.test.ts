@@ -9,7 +9,7 @@ import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { emitTriage } from '../../../compiler/emit/triage.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
-import { inventoryOf, pagesOf, planOf, scriptTexts, type World } from '../world.ts';
+import { inventoryOf, pagesOf, planOf, scriptTexts, type World } from '../inventories.ts';
 
 const templates = loadTemplates();
 const mixed: World = {

@@ -3,7 +3,7 @@ import { parseFunctions, selectFunctions } from '../../../compiler/emit/scripts/
 import { getOptionSyntax } from '../../../compiler/emit/scripts/header.ts';
 import { withDigest } from '../../../compiler/plan/digest.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
-import { planOf, scriptTexts, type World } from '../world.ts';
+import { planOf, scriptTexts, type World } from '../inventories.ts';
 
 const three: World = { servers: ['alive', 'returning', 'returning'] };
 const everyRole: World = { servers: ['alive', 'lost', 'replaced'], clients: ['alive', 'replaced'] };

@@ -3,7 +3,7 @@ import { serializePlan } from '../../../compiler/bundle/bundle.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { inventorySchema } from '../../../compiler/inventory/schema.ts';
 import { readPlan } from '../../../compiler/plan/read.ts';
-import { inventoryText, planOf, type World } from '../world.ts';
+import { inventoryText, planOf, type World } from '../inventories.ts';
 
 const world: World = { servers: ['alive', 'lost'] };
 const host = { id: 'h', orchestrator: 'swarm', data_dir: '/d', status: {} };

@@ -35,8 +35,8 @@ import { formatDiff } from '../../../compiler/review/format-diff.ts';
 import { reviewBundle } from '../../../compiler/review/review.ts';
 import { asPlanned, inspectTools, toolFiles } from '../../../compiler/tools/inspect.ts';
 import { writeBundle } from '../../tools/write-bundle.ts';
+import { inventoryOf, inventoryText, type World } from '../inventories.ts';
 import { directoryOf, elsewhere, release } from '../tools/programs.ts';
-import { inventoryOf, inventoryText, type World } from '../world.ts';
 
 vi.setConfig({ testTimeout: 60_000 });
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Inventory } from '../../../compiler/inventory/schema.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { inventoryOf, planOf, scriptTexts, type World } from '../world.ts';
+import { inventoryOf, planOf, scriptTexts, type World } from '../inventories.ts';
 
 /** The paths of the recovery, in the order of execution. */
 function pathsOf(world: World): readonly string[] {

@@ -3,7 +3,7 @@ import { serializePlan } from '../../../compiler/bundle/bundle.ts';
 import { planDigest, withDigest } from '../../../compiler/plan/digest.ts';
 import { planFormat } from '../../../compiler/plan/format.ts';
 import { readPlan } from '../../../compiler/plan/read.ts';
-import { planOf, type World } from '../world.ts';
+import { planOf, type World } from '../inventories.ts';
 
 const worlds: readonly World[] = [
   { servers: ['alive', 'returning', 'replaced', 'gone', 'lost'], clients: ['alive', 'replaced'] },

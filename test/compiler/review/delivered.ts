@@ -1,4 +1,4 @@
-// A world -> its bundle in a temporary directory, for tests that change it there.
+// Compiles a bundle into a temporary directory, for tests that change it there.
 
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import type { EmittedFile } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { sha256 } from '../../../compiler/io/sha256.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { inventoryOf, inventoryText, type World } from '../world.ts';
+import { inventoryOf, inventoryText, type World } from '../inventories.ts';
 
 /** Two of three servers lost. */
 export const lost: World = { servers: ['alive', 'returning', 'returning'] };

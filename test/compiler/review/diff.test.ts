@@ -10,7 +10,7 @@ import { type Difference, diffBundles } from '../../../compiler/review/diff.ts';
 import { type DiffInput, openDiffInput } from '../../../compiler/review/diff-input.ts';
 import { formatDiff } from '../../../compiler/review/format-diff.ts';
 import { changedValues } from '../../../compiler/review/values.ts';
-import { inventoryText } from '../world.ts';
+import { inventoryText } from '../inventories.ts';
 import { edit, filesOf, lost, scriptsOf, sharedFunction, written } from './delivered.ts';
 
 const files = filesOf(lost);

@@ -5,7 +5,7 @@ import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
 import { formatDigests, formatReview } from '../../../compiler/review/format-review.ts';
 import { reviewBundle } from '../../../compiler/review/review.ts';
-import { inventoryOf } from '../world.ts';
+import { inventoryOf } from '../inventories.ts';
 import {
   edit,
   filesOf,

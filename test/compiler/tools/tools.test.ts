@@ -18,7 +18,7 @@ import {
   isSupportedVersion,
   readEmbeddedVersion,
 } from '../../../compiler/tools/version.ts';
-import { planOf } from '../world.ts';
+import { planOf } from '../inventories.ts';
 import { commandHere, directoryOf, elsewhere, program, release } from './programs.ts';
 
 function codesOf(root: string): readonly string[] {

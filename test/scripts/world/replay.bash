@@ -119,7 +119,7 @@ save_output() {
   printf '%s\n' "${output}" >"${WORLD}/said/$1"
 }
 
-# proved BUNDLE/SCRIPT [SETUP] builds the world after assert_lifecycle. SETUP replaces world_for.
+# test_lifecycle BUNDLE/SCRIPT [SETUP] builds the world after assert_lifecycle. SETUP replaces world_for.
 test_lifecycle() {
   bundle=$(bundle_of "$1")
   plan="${GENERATED}/${bundle}/plan.json"

@@ -13,14 +13,14 @@ import {
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { createProgram } from '../../compiler/cli/program.ts';
-import { type Built, built } from './built.ts';
-import { inventoryText, type World } from './world.ts';
+import { createProgram } from '../../../compiler/cli/program.ts';
+import { type Built, built } from '../built.ts';
+import { inventoryText, type World } from '../inventories.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
 // The built program, as people run it.
-const home = fileURLToPath(new URL('../../', import.meta.url));
+const home = fileURLToPath(new URL('../../../', import.meta.url));
 let place = '';
 let cli = '';
 let plan: Built['plan'];

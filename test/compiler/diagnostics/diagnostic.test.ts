@@ -1,14 +1,14 @@
 import { describe, expect, test } from 'vitest';
-import { codes, explainCode, isCode } from '../../compiler/diagnostics/codes.ts';
+import { codes, explainCode, isCode } from '../../../compiler/diagnostics/codes.ts';
 import {
   createDiagnostic,
   type Diagnostic,
   findClosestMatch,
   hasErrors,
   sortDiagnostics,
-} from '../../compiler/diagnostics/diagnostic.ts';
-import { formatDiagnostics } from '../../compiler/diagnostics/format.ts';
-import { fc } from '../tools/property.ts';
+} from '../../../compiler/diagnostics/diagnostic.ts';
+import { formatDiagnostics } from '../../../compiler/diagnostics/format.ts';
+import { fc } from '../../tools/property.ts';
 
 const words = { what: 'what is wrong', why: 'A reason.', remedy: 'An act.' };
 

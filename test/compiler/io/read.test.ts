@@ -1,10 +1,10 @@
-// Files as editors, shells and spreadsheets save them -> their text.
+// Reads the text of files as editors, shells and spreadsheets save them.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { readInput, readText } from '../../compiler/io/read.ts';
+import { readInput, readText } from '../../../compiler/io/read.ts';
 
 const place = mkdtempSync(join(tmpdir(), 'plan text '));
 afterAll(() => rmSync(place, { recursive: true }));

@@ -4,10 +4,10 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test, vi } from 'vitest';
-import { type ChooseRequest, chooseFromEvidence } from '../../compiler/pipeline/choose.ts';
-import { compileFile } from '../../compiler/pipeline/compile.ts';
-import { evidenceOf, type Special, snapshotOf } from './evidence/evidence.ts';
-import { inventoryText, type World } from './world.ts';
+import { type ChooseRequest, chooseFromEvidence } from '../../../compiler/pipeline/choose.ts';
+import { compileFile } from '../../../compiler/pipeline/compile.ts';
+import { evidenceOf, type Special, snapshotOf } from '../evidence/evidence.ts';
+import { inventoryText, type World } from '../inventories.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 

@@ -1,4 +1,4 @@
-// A few words -> a minimal legal inventory, parsed as any other.
+// Builds minimal valid inventories, and their plans, from a short description.
 
 import type { Host, HostState } from '../../compiler/cluster/hosts.ts';
 import { summarizeScript } from '../../compiler/emit/parts.ts';

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { parseInventory } from '../../compiler/inventory/parse.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import {
   describeCharacter,
   escapeInvisible,
   findUnusualCharacter,
   toAsciiLookalike,
-} from '../../compiler/text/characters.ts';
+} from '../../../compiler/text/characters.ts';
 
 test.each<readonly [string, string, string | null]>([
   ['\u00a0', 'a non-breaking space (U+00A0)', ' '],

@@ -19,8 +19,8 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type Built, built } from './built.ts';
-import { inventoryText, type World } from './world.ts';
+import { type Built, built } from '../built.ts';
+import { inventoryText, type World } from '../inventories.ts';
 
 let place = '';
 let cli = '';

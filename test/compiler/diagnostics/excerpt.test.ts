@@ -1,7 +1,7 @@
 import stringWidth from 'string-width';
 import { describe, expect, test } from 'vitest';
-import { formatExcerpt } from '../../compiler/diagnostics/excerpt.ts';
-import { fc } from '../tools/property.ts';
+import { formatExcerpt } from '../../../compiler/diagnostics/excerpt.ts';
+import { fc } from '../../tools/property.ts';
 
 /** The excerpt of a text in which the marked part stands between brackets that are not part of it. */
 function marked(text: string): readonly string[] | null {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { HostState } from '../../compiler/cluster/hosts.ts';
+import type { HostState } from '../../../compiler/cluster/hosts.ts';
 import {
   assessQuorum,
   chooseRecoveryHost,
@@ -7,8 +7,8 @@ import {
   listRecoveryCandidates,
   quorumSize,
   type Voter,
-} from '../../compiler/cluster/quorum.ts';
-import { fc } from '../tools/property.ts';
+} from '../../../compiler/cluster/quorum.ts';
+import { fc } from '../../tools/property.ts';
 
 /** Hosts named host-1, host-2 ... with these states; null is not declared. */
 function servers(...states: readonly (HostState | null)[]): readonly Voter[] {
