@@ -111,3 +111,15 @@ load case
   set_state host/host-1/mute no
   recovered host-2 'Log in to host-3' --recovery-host host-1
 }
+
+@test "a pre-incident bundle that names its recovery host leads there from every host" {
+  compile_variant pinned before-the-incident '.recovery.host = "host-2"'
+  build_world pinned/host-2
+  bundle='pinned'
+  recover host-2 --yes --recovery-host host-1
+  assert_refuses 64 'this bundle recovers on host-2'
+  recovered host-2 'Log in to host-1' --fenced host-1,host-3
+  recovered host-1 'Log in to host-3'
+  replace_machine host-3
+  recovered host-3 'Log in to host-2'
+}

@@ -30,7 +30,8 @@ export function emitTopLevelRecover(plan: Plan, templates: Templates): EmittedFi
   const optionLines = getOptionLines(emitRecover(plan, templates).text).filter(
     (line) => !line.includes('--recovery-host'),
   );
-  return toFile(renderStandalone(plan, templates, templates.recoverAny, { view: { optionLines } }));
+  const view = { optionLines, hasOnePlan: plan.recovery.chosen !== 'each' };
+  return toFile(renderStandalone(plan, templates, templates.recoverAny, { view }));
 }
 
 function toFile(text: string): EmittedFile {
