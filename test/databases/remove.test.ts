@@ -242,7 +242,13 @@ test('survivors that differ need confirmation, and verification repeats the repa
   expectExit(await remove('--accept-divergence', 'db11'), 78, finding, 'table-repair');
   expect(cluster.changes).toEqual([]);
   expectExit(await remove('--accept-divergence', 'db1'), 0);
-  expectExit(await call('verify', 'verify_databases'), 0, finding, 're-add-host-2-on-host-1.sh');
+  expectExit(
+    await call('verify', 'verify_databases'),
+    0,
+    finding,
+    're-add-host-2-on-host-1.sh',
+    'work that is left for db1',
+  );
 });
 
 test('a survivor that cannot be queried does not count as equal', async () => {

@@ -177,7 +177,7 @@ format_database_table() {
 }
 
 verify_databases() {
-  local rows table line down database broken
+  local rows table line down database broken unfinished
   rows=$(build_database_report)
   if [[ -z "${rows}" ]]; then
     info 'The cluster has no databases'
@@ -197,4 +197,6 @@ verify_databases() {
     die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
       'follow the table above, then run this script again'
   fi
+  unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${rows}")
+  if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
 }
