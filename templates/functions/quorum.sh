@@ -1,23 +1,49 @@
 # Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
 require_quorum_lost() {
-  local service_state
-  local fix='quorum is not lost: start them and let them reach each other. If the data here is damaged, add --from BACKUP'
+  local service_state stop_command fix
   require_no_leader "${SERVERS[@]}"
 
   # With wrong ports in the inventory, a healthy cluster would be silent too.
   if [[ "${STATE_OF["${HOST}"]}" == 'unreachable' ]]; then
     service_state=$(get_service_state)
     if [[ "${service_state}" != 'stopped' ]]; then
+      stop_command=$(get_stop_command)
       die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
-        'if it has just started, run this script again in a minute; otherwise correct the ports in the inventory'
+        "if it has just started, wait a minute; otherwise correct the ports. Only if they are right and it cannot start: ${stop_command}, then run this script again"
     fi
     # Starting it may be all that the cluster needs.
     if [[ "${SOURCE}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
   fi
 
-  if [[ -d plan-recovery/joined ]]; then fix+='. Power off any that has not rejoined since an earlier recovery'; fi
+  fix=$(get_majority_advice)
   require_no_majority "${fix}"
   info "Quorum lost: ${TALLY}"
+}
+
+# Prints what to do if enough voters can run after all.
+get_majority_advice() {
+  local start_command advice='quorum is not lost: start them and let them reach each other'
+  if has_marker id; then
+    echo "to return to the old cluster, roll back with ${UNDO_SCRIPT}. To continue this recovery, power off the other servers and run this script again"
+    return
+  fi
+  if [[ "${STATE_OF["${HOST}"]}" == 'startable' ]]; then
+    start_command=$(get_start_command)
+    advice+=" (here: ${start_command})"
+  fi
+  advice+='. If the data here is damaged, add --from BACKUP'
+  if [[ -d plan-recovery/joined ]]; then advice+='. Power off any that has not rejoined since an earlier recovery'; fi
+  echo "${advice}"
+}
+
+# Saving a large snapshot takes minutes, in which a returning server may have restored quorum.
+require_no_new_leader() {
+  local has_leader
+  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then return; fi
+  has_leader=$(probe_leader "${CLIENT_URL}")
+  if [[ "${has_leader}" == 'yes' ]]; then
+    die 78 "${HOST} has a leader again: quorum is not lost" 'start the hosts that are still down'
+  fi
 }
 
 # Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.

@@ -95,6 +95,10 @@ load ../scripts/case
   build_world "${three}"
   set_state host/host-1/cp off
   refused 75 'does not answer on the ports in the inventory' "${prepare}"
+  assert_fix "docker kill $(get_state host/host-1/container | cut -c 1-12)"
+  set_state host/host-1/swarm manager
+  refused 75 'does not answer on the ports in the inventory' "${prepare}"
+  assert_fix 'docker service scale --detach control-plane_host-1=0'
 }
 
 @test "an alarm does not hide whether there is a leader" {
@@ -198,4 +202,22 @@ load ../scripts/case
   refused 78 'host-2 host-3 can elect a leader' "${start}"
   for host in host-2 host-3; do set_state "host/${host}/mute" yes; done
   refused 75 'host-2 accepts connections but does not answer' "${start}"
+}
+
+@test "phase 1 stops nothing if quorum returns while it saves the snapshot" {
+  build_world "${three}"
+  fault 'etcdutl snapshot restore*' run 'put host/host-1/cp intact' 1
+  fails 78 'host-1 has a leader again: quorum is not lost' "${prepare}" "${fenced[@]}"
+  assert_not_ran 'M host-1 docker'
+}
+
+@test "if the old cluster could run again, the advice covers the service that phase 1 has stopped" {
+  world_after "${prepare}"
+  set_control_plane host-2 stuck
+  refused 78 '2 of 3 voting members can run' "${prepare}"
+  assert_fix 'roll back with undo/undo-on-host-1.sh'
+  applied "${undo}"
+  set_control_plane host-2 stuck
+  refused 78 '2 of 3 voting members can run' "${prepare}"
+  assert_fix 'docker service scale --detach control-plane_host-1=1'
 }

@@ -138,6 +138,13 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
       return again(situation);
     },
   ],
+  [
+    /ERROR: (.+) can elect a leader.*\nFix: .*To continue this recovery, power off the other servers/u,
+    (situation, voters) => {
+      for (const host of voters.split(' ')) if (host !== situation.command.host) powerOff(host);
+      return again(situation);
+    },
+  ],
   [/quorum is not lost/u, () => 'quorum returned'],
   [/Fix: keep that cluster and roll back here with (\S+),/u, runFirst],
   [/Fix: keep (?:it|that cluster);/u, () => []],
@@ -146,7 +153,7 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
     runFirst,
   ],
   [
-    /Fix: (?:start it if it is stopped \()?((?:docker service|systemctl stop|rm -f) .*?)\)?, then run this/u,
+    /Fix: (?:start it if it is stopped \(|.* it cannot start: )?((?:docker service|docker kill|systemctl stop|rm -f) .*?)\)?, then run this/u,
     (situation, typed) => {
       runOnHost(
         situation.command.host,

@@ -7,7 +7,17 @@ get_service_state() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-get_stop_command() { echo "docker service scale --detach ${SERVICE}=0"; }
+# Without a leader a service cannot be scaled, but nothing restarts its container either.
+get_stop_command() {
+  local leader containers
+  leader=$(probe_swarm_leader)
+  containers=$(get_containers)
+  if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
+    echo "docker service scale --detach ${SERVICE}=0"
+  else
+    echo "docker kill ${containers//$'\n'/ }"
+  fi
+}
 
 get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
