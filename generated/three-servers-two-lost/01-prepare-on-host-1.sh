@@ -35,6 +35,7 @@ readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-1'
 readonly API_URL='http://192.168.104.1:3000'
+readonly CLIENT_URL='https://192.168.104.1:2379'
 readonly PEER_URL='https://192.168.104.1:2380'
 readonly -a OTHER_SERVERS=('host-2' 'host-3')
 readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
@@ -107,12 +108,13 @@ apply() {
   elif [[ "${SOURCE}" == 'backup' ]]; then
     step "1.1, 1.2 Take the verified snapshot from ${BACKUP_FILE}" prepare_snapshot
   fi
+  # Databases are down from the revival until phase 4, so what is slow or can fail comes first.
+  if [[ "${SWARM_ACTION}" == 'revive' && "${SOURCE}" != 'restored' ]]; then
+    step '2.3, 2.4 Restore the snapshot next to the current data' \
+      stage_restored_data --bump-revision 1000000000 --mark-compacted
+  fi
+  require_no_new_leader
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
-    # Databases are down from the revival until phase 4, so what is slow or can fail comes first.
-    if [[ "${SOURCE}" != 'restored' ]]; then
-      step '2.3, 2.4 Restore the snapshot next to the current data' \
-        stage_restored_data --bump-revision 1000000000 --mark-compacted
-    fi
     step "1.3 Revive the Swarm with ${HOST} as its only manager" revive_swarm
   elif [[ "${SWARM_ACTION}" == 'create' ]]; then
     step "1.3 Create a new Swarm and deploy stack ${STACK}, scaled to 0" create_swarm
@@ -167,213 +169,6 @@ require_api_certificates() {
       die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
     fi
   done
-}
-
-# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
-# their names, because the clock may have been wrong.
-list_archives() {
-  local file
-  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
-    fi
-  done | sort -rn | cut -f 2-
-}
-
-# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
-list_backup_files() {
-  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
-  local -a newer=() older=()
-  [[ -d "${directory}" ]] || return 0
-  archives=$(list_archives)
-  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
-  while IFS= read -r file; do
-    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
-      newer+=("${file}")
-    else
-      older+=("${file}")
-    fi
-  done <<<"${snapshots}"
-  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
-}
-
-# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
-list_backups() {
-  local files file revision created summary
-  files=$(list_backup_files)
-  [[ -n "${files}" ]] || return 0
-  while IFS= read -r file; do
-    if [[ "${file}" == *.db ]]; then
-      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
-      revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
-      created=$(stat -L -c %Y -- "${file}") || created=''
-    else
-      summary=$(tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') || summary=''
-      read -r revision created <<<"${summary}"
-    fi
-    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
-  done <<<"${files}" 2>/dev/null
-}
-
-# Prints "encrypted", "archive" or "snapshot". The content decides, because files get renamed in transit.
-get_backup_format() {
-  local file="$1" magic
-  magic=$(head -c 18 -- "${file}" | tr -d '\0')
-  case "${magic}" in
-    age-encryption.org) echo encrypted ;;
-    manifest.json) echo archive ;;
-    *) echo snapshot ;;
-  esac
-}
-
-# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
-hash_stream() {
-  openssl dgst -sha256 -r | cut -d ' ' -f 1
-}
-
-# Writes the etcd snapshot in an archive to standard output.
-stream_snapshot() {
-  local file="$1" format="$2"
-  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
-  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
-  if [[ "${format}" == 'encrypted' ]]; then
-    age --decrypt --identity "${OPTIONS[--identity]}" <"${file}" | "${extract[@]}"
-  else
-    "${extract[@]}" <"${file}"
-  fi
-}
-
-# Exits because a backup is unusable.
-reject_backup() {
-  local file="$1" problem="$2"
-  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
-}
-
-# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
-has_valid_trailer() {
-  local file="$1" expected actual
-  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
-  actual=$(head -c -32 -- "${file}" | hash_stream) || return
-  [[ "${actual}" == "${expected}" ]]
-}
-
-# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
-get_snapshot_facts() {
-  local file="$1" size token
-  size=$(stat -L -c %s -- "${file}") || return
-  # The cluster's join token starts with the fingerprint of its CA.
-  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
-  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
-  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
-    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
-      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
-}
-
-# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
-open_snapshot() {
-  local file="$1" directory="$2" size created facts trailer_check=''
-  size=$(stat -L -c %s -- "${file}")
-  created=$(stat -L -c %Y -- "${file}")
-  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
-  if ((size % 512 == 32)); then
-    has_valid_trailer "${file}" || exit 1 &
-    trailer_check="$!"
-  elif ((size == 0 || size % 512 != 0)); then
-    reject_backup "${file}" 'is truncated, or is not a backup'
-  fi
-  facts=$(get_snapshot_facts "${file}") || facts=''
-  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
-    reject_backup "${file}" 'is damaged: its checksum does not match'
-  fi
-  [[ -n "${facts}" ]] || reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'
-  jq --argjson created "${created}" '. + {$created, host: null}' <<<"${facts}" >"${directory}/manifest.json"
-}
-
-# Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.
-read_archive_head() {
-  local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
-  if [[ "${format}" == 'archive' ]]; then
-    size=$(stat -L -c %s -- "${file}")
-    ((size % 10240 == 0)) || reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
-    head -c 16M -- "${file}" >"${target}"
-    return
-  fi
-  [[ -n "${identity}" ]] || die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
-  [[ -f "${identity}" ]] || die 64 "key file ${identity} not found" 'correct the path after --identity'
-  type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
-    'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
-  # age also fails when head stops reading, so its exit status means nothing here.
-  error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
-  [[ -s "${target}" ]] || die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
-    'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
-}
-
-# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
-unpack_manifest() {
-  local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
-    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
-    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
-  fi
-  format=$(jq -r .format "${directory}/manifest.json")
-  [[ "${format}" == 'backup/1' ]] || die 78 "${file} has the unknown format ${format}" \
-    'use the bundle that made this backup'
-  cluster=$(jq -r .cluster "${directory}/manifest.json")
-  [[ "${cluster}" == "${CLUSTER}" ]] || die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
-    "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
-}
-
-# Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
-open_archive() {
-  local file="$1" format="$2" directory="$3" checksums expected actual
-  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
-  type -P tar >/dev/null || die 69 'tar is not installed' 'install tar'
-  read_archive_head "${file}" "${format}" "${archive_head}"
-  unpack_manifest "${file}" "${archive_head}" "${directory}"
-
-  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
-  if ! cut -c 67- <<<"${checksums}" \
-    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
-    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
-    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
-  fi
-  rm -- "${archive_head}"
-
-  expected=$(jq -r '.files."snapshot.db"' "${manifest}")
-  actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
-    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
-  [[ "${actual}" == "${expected}" ]] || reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
-}
-
-# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
-# archive, certificates and configuration.
-open_backup() {
-  local file="$1" directory="$2" format version ca
-  [[ -f "${file}" ]] || die 78 "backup ${file} not found" 'copy it to this host, or correct the path'
-  mkdir -p -- "${directory}"
-  format=$(get_backup_format "${file}")
-  if [[ "${format}" == 'snapshot' ]]; then
-    open_snapshot "${file}" "${directory}"
-  else
-    open_archive "${file}" "${format}" "${directory}"
-  fi
-  version=$(jq -r .storageVersion "${directory}/manifest.json")
-  [[ "${version}" =~ ^3\.[56](\.|$) ]] || die 78 "${file} has etcd storage version ${version}, not 3.6" \
-    'use a backup that no later etcd release has opened'
-  ca=$(jq -r .ca "${directory}/manifest.json")
-  [[ -n "${ca}" ]] || die 78 "${file} is not a Control Plane backup: it holds no join token" \
-    "use a backup of ${CLUSTER}"
-}
-
-# Writes the etcd snapshot of a backup that open_backup has verified.
-extract_snapshot() {
-  local file="$1" target="$2" format
-  format=$(get_backup_format "${file}")
-  if [[ "${format}" == 'snapshot' ]]; then
-    cp -T --reflink=auto -- "${file}" "${target}"
-  else
-    stream_snapshot "${file}" "${format}" >"${target}"
-  fi
 }
 
 # Records what phase 1 has verified, for phases 2 to 4. The file keeps the name that released bundles look for.
@@ -670,11 +465,13 @@ get_snapshot_revision() {
   with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}" | jq -e '.revision | numbers'
 }
 
-# Restores a snapshot as a new cluster whose only member is this host.
+# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
+# earlier restore had, even on a rebuilt machine.
 restore_snapshot() {
-  local file="$1" directory="$2" cluster_token="$3"
-  local size
-  local -a options=("${@:4}")
+  local file="$1" directory="$2"
+  local size cluster_token
+  local -a options=("${@:3}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)"
   size=$(stat -L -c %s -- "${file}")
   if ((size % 512 == 0)); then options+=(--skip-hash-check); fi # a raw copy of member/snap/db has no checksum
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
@@ -968,24 +765,50 @@ die() {
 
 # Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
 require_quorum_lost() {
-  local service_state
-  local fix='quorum is not lost: start them and let them reach each other. If the data here is damaged, add --from BACKUP'
+  local service_state stop_command fix
   require_no_leader "${SERVERS[@]}"
 
   # With wrong ports in the inventory, a healthy cluster would be silent too.
   if [[ "${STATE_OF["${HOST}"]}" == 'unreachable' ]]; then
     service_state=$(get_service_state)
     if [[ "${service_state}" != 'stopped' ]]; then
+      stop_command=$(get_stop_command)
       die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
-        'if it has just started, run this script again in a minute; otherwise correct the ports in the inventory'
+        "if it has just started, wait a minute; otherwise correct the ports. Only if they are right and it cannot start: ${stop_command}, then run this script again"
     fi
     # Starting it may be all that the cluster needs.
     if [[ "${SOURCE}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
   fi
 
-  if [[ -d plan-recovery/joined ]]; then fix+='. Power off any that has not rejoined since an earlier recovery'; fi
+  fix=$(get_majority_advice)
   require_no_majority "${fix}"
   info "Quorum lost: ${TALLY}"
+}
+
+# Prints what to do if enough voters can run after all.
+get_majority_advice() {
+  local start_command advice='quorum is not lost: start them and let them reach each other'
+  if has_marker id; then
+    echo "to return to the old cluster, roll back with ${UNDO_SCRIPT}. To continue this recovery, power off the other servers and run this script again"
+    return
+  fi
+  if [[ "${STATE_OF["${HOST}"]}" == 'startable' ]]; then
+    start_command=$(get_start_command)
+    advice+=" (here: ${start_command})"
+  fi
+  advice+='. If the data here is damaged, add --from BACKUP'
+  if [[ -d plan-recovery/joined ]]; then advice+='. Power off any that has not rejoined since an earlier recovery'; fi
+  echo "${advice}"
+}
+
+# Saving a large snapshot takes minutes, in which a returning server may have restored quorum.
+require_no_new_leader() {
+  local has_leader
+  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then return; fi
+  has_leader=$(probe_leader "${CLIENT_URL}")
+  if [[ "${has_leader}" == 'yes' ]]; then
+    die 78 "${HOST} has a leader again: quorum is not lost" 'start the hosts that are still down'
+  fi
 }
 
 # Surveys the servers, and exits if one has a leader or might have one.
@@ -1118,9 +941,8 @@ require_highest_revision() {
 stage_restored_data() {
   local -a restore_options=("$@")
   local staging="${RUN_DIR}/half"
-  begin_own_run
   run rm -rf -- "${staging:?}"
-  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${RECOVERY_ID}" "${restore_options[@]}"
+  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
   set_owner "${staging}"
   run find "${staging}" -exec sync -- '{}' +
   run mv -T -- "${staging}" "${RUN_DIR}/new"
@@ -1659,6 +1481,235 @@ require_etcd_tools() {
   done
 }
 
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local file
+  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
+list_backup_files() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
+  local -a newer=() older=()
+  if [[ ! -d "${directory}" ]]; then return 0; fi
+  archives=$(list_archives)
+  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
+  while IFS= read -r file; do
+    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
+      newer+=("${file}")
+    else
+      older+=("${file}")
+    fi
+  done <<<"${snapshots}"
+  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
+}
+
+# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
+list_backups() {
+  local files file revision created summary
+  files=$(list_backup_files)
+  if [[ -z "${files}" ]]; then return 0; fi
+  while IFS= read -r file; do
+    if [[ "${file}" == *.db ]]; then
+      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
+      revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
+      created=$(stat -L -c %Y -- "${file}") || created=''
+    else
+      summary=$(tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') || summary=''
+      read -r revision created <<<"${summary}"
+    fi
+    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
+  done <<<"${files}" 2>/dev/null
+}
+
+# Prints "encrypted", "archive" or "snapshot". The content decides, because files get renamed in transit.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 18 -- "${file}" | tr -d '\0')
+  case "${magic}" in
+    age-encryption.org) echo encrypted ;;
+    manifest.json) echo archive ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
+hash_stream() {
+  openssl dgst -sha256 -r | cut -d ' ' -f 1
+}
+
+# Writes the etcd snapshot in an archive to standard output.
+stream_snapshot() {
+  local file="$1" format="$2"
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  if [[ "${format}" == 'encrypted' ]]; then
+    age --decrypt --identity "${OPTIONS[--identity]}" <"${file}" | "${extract[@]}"
+  else
+    "${extract[@]}" <"${file}"
+  fi
+}
+
+# Exits because a backup is unusable.
+reject_backup() {
+  local file="$1" problem="$2"
+  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
+}
+
+# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+has_valid_trailer() {
+  local file="$1" expected actual
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
+  actual=$(head -c -32 -- "${file}" | hash_stream) || return
+  [[ "${actual}" == "${expected}" ]]
+}
+
+# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
+get_snapshot_facts() {
+  local file="$1" size token
+  size=$(stat -L -c %s -- "${file}") || return
+  # The cluster's join token starts with the fingerprint of its CA.
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
+  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
+  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
+    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
+      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
+}
+
+# Prints the voting members in a snapshot. etcd stores each as JSON, and a learner has a further field before its name.
+# A member that was removed shortly before may still be in a free page, which errs on the safe side.
+get_snapshot_voters() {
+  local file="$1"
+  local entries
+  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || entries=''
+  sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
+}
+
+# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
+open_snapshot() {
+  local file="$1" directory="$2" size created facts voters trailer_check=''
+  size=$(stat -L -c %s -- "${file}")
+  created=$(stat -L -c %Y -- "${file}")
+  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
+  if ((size % 512 == 32)); then
+    has_valid_trailer "${file}" || exit 1 &
+    trailer_check="$!"
+  elif ((size == 0 || size % 512 != 0)); then
+    reject_backup "${file}" 'is truncated, or is not a backup'
+  fi
+  facts=$(get_snapshot_facts "${file}") || facts=''
+  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
+    reject_backup "${file}" 'is damaged: its checksum does not match'
+  fi
+  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
+  voters=$(get_snapshot_voters "${file}")
+  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
+    <<<"${facts}" >"${directory}/manifest.json"
+}
+
+# Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.
+read_archive_head() {
+  local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
+  if [[ "${format}" == 'archive' ]]; then
+    size=$(stat -L -c %s -- "${file}")
+    if ((size % 10240 != 0)); then reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'; fi
+    head -c 16M -- "${file}" >"${target}"
+    return
+  fi
+  if [[ -z "${identity}" ]]; then
+    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  fi
+  if [[ ! -f "${identity}" ]]; then die 64 "key file ${identity} not found" 'correct the path after --identity'; fi
+  type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
+    'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
+  # age also fails when head stops reading, so its exit status means nothing here.
+  error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
+  if [[ ! -s "${target}" ]]; then
+    die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
+      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+  fi
+}
+
+# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
+unpack_manifest() {
+  local file="$1" archive_head="$2" directory="$3" format cluster
+  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
+    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
+  fi
+  format=$(jq -r .format "${directory}/manifest.json")
+  if [[ "${format}" != 'backup/1' ]]; then
+    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
+  fi
+  cluster=$(jq -r .cluster "${directory}/manifest.json")
+  if [[ "${cluster}" != "${CLUSTER}" ]]; then
+    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
+      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
+  fi
+}
+
+# Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
+open_archive() {
+  local file="$1" format="$2" directory="$3" checksums expected actual
+  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
+  type -P tar >/dev/null || die 69 'tar is not installed' 'install tar'
+  read_archive_head "${file}" "${format}" "${archive_head}"
+  unpack_manifest "${file}" "${archive_head}" "${directory}"
+
+  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
+  if ! cut -c 67- <<<"${checksums}" \
+    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
+    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
+  fi
+  rm -- "${archive_head}"
+
+  expected=$(jq -r '.files."snapshot.db"' "${manifest}")
+  actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
+    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  if [[ "${actual}" != "${expected}" ]]; then
+    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
+  fi
+}
+
+# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
+# archive, certificates and configuration.
+open_backup() {
+  local file="$1" directory="$2" format version ca
+  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
+  mkdir -p -- "${directory}"
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    open_snapshot "${file}" "${directory}"
+  else
+    open_archive "${file}" "${format}" "${directory}"
+  fi
+  version=$(jq -r .storageVersion "${directory}/manifest.json")
+  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
+    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup that no later etcd release has opened'
+  fi
+  ca=$(jq -r .ca "${directory}/manifest.json")
+  if [[ -z "${ca}" ]]; then
+    die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
+  fi
+}
+
+# Writes the etcd snapshot of a backup that open_backup has verified.
+extract_snapshot() {
+  local file="$1" target="$2" format
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    cp -T --reflink=auto -- "${file}" "${target}"
+  else
+    stream_snapshot "${file}" "${format}" >"${target}"
+  fi
+}
+
 # Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
 # this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker() {
@@ -1935,7 +1986,19 @@ get_service_state() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-get_stop_command() { echo "docker service scale --detach ${SERVICE}=0"; }
+# Without a leader a service cannot be scaled, but nothing restarts its container either.
+get_stop_command() {
+  local leader containers
+  leader=$(probe_swarm_leader)
+  containers=$(get_containers)
+  if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
+    echo "docker service scale --detach ${SERVICE}=0"
+  else
+    echo "docker kill ${containers//$'\n'/ }"
+  fi
+}
+
+get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
 # Requires the inventory's data directory and API port: on other ports, a healthy cluster looks like a lost one.
 require_service_as_planned() {

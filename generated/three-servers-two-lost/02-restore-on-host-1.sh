@@ -261,15 +261,6 @@ get_obstructing_mounts() {
   done </proc/self/mountinfo
 }
 
-# Writes standard input to a file, which appears complete or not at all, even across a power cut.
-write_file() {
-  local path="$1"
-  cat >"${path}.new"
-  sync -- "${path}.new"
-  mv -T -- "${path}.new" "${path}"
-  sync -- "${path%/*}"
-}
-
 # Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
 set_aside() {
   local name target attempt
@@ -329,11 +320,13 @@ set_owner() {
   fi
 }
 
-# Restores a snapshot as a new cluster whose only member is this host.
+# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
+# earlier restore had, even on a rebuilt machine.
 restore_snapshot() {
-  local file="$1" directory="$2" cluster_token="$3"
-  local size
-  local -a options=("${@:4}")
+  local file="$1" directory="$2"
+  local size cluster_token
+  local -a options=("${@:3}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)"
   size=$(stat -L -c %s -- "${file}")
   if ((size % 512 == 0)); then options+=(--skip-hash-check); fi # a raw copy of member/snap/db has no checksum
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
@@ -700,9 +693,8 @@ require_highest_revision() {
 stage_restored_data() {
   local -a restore_options=("$@")
   local staging="${RUN_DIR}/half"
-  begin_own_run
   run rm -rf -- "${staging:?}"
-  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${RECOVERY_ID}" "${restore_options[@]}"
+  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
   set_owner "${staging}"
   run find "${staging}" -exec sync -- '{}' +
   run mv -T -- "${staging}" "${RUN_DIR}/new"
@@ -728,37 +720,6 @@ exit_already_done() {
 
 exit_if_done() {
   if has_marker "${SELF##*/}.done"; then exit_already_done; fi
-}
-
-# Begins a recovery under a new ID, unless it has begun. PLAN-N alone can repeat on a rebuilt machine.
-begin_own_run() {
-  local suffix
-  if has_marker id; then
-    RECOVERY_ID=$(<"${RUN_DIR}/id")
-  else
-    suffix=$(openssl rand -hex 6)
-    RECOVERY_ID="${RUN_DIR##*/}.${suffix}"
-  fi
-  begin_run
-}
-
-is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
-
-# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
-begin_run() {
-  local directory suffix
-  if is_current_run; then return; fi
-  if has_marker id; then
-    suffix=$(openssl rand -hex 4)
-    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
-  fi
-  for directory in plan-recovery/*; do
-    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
-      run touch -- "${directory}/superseded"
-    fi
-  done
-  run mkdir -p -- "${RUN_DIR}"
-  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
 
 require_matching_incident() {

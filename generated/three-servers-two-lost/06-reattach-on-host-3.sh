@@ -409,99 +409,6 @@ copy_atomically() {
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
-# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
-get_databases() {
-  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
-}
-
-list_databases() { get_databases | jq -r '.[].id'; }
-
-# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
-# They include private keys.
-get_database_resources() {
-  local database="$1"
-  get_stored_value "/resource_state/${database}" \
-    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
-}
-
-# Prints the database's instances that belong on this host but have no data directory here.
-list_lost_instances() {
-  local database="$1"
-  local instance directory
-  get_database_resources "${database}" \
-    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
-      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
-    | while read -r instance directory; do
-      [[ -d "${directory}" ]] || echo "${instance}"
-    done
-}
-
-# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
-# only the task history tells them apart. An update starts every instance again.
-list_stopped_instances() {
-  local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nr '
-    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
-      if $task.type == "stop_instance" then . + [$task.instance_id]
-      elif $task.type == "start_instance" then . - [$task.instance_id]
-      elif $task.type | IN("create", "update") then []
-      else . end)
-    | unique[]'
-}
-
-die_unreadable() {
-  local database="$1"
-  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
-}
-
-# Prints the databases that are deployed but unknown to the Control Plane.
-list_unknown_databases() {
-  local known deployed
-  known=$(list_databases) || return
-  deployed=$(list_deployed_databases) || return
-  jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
-}
-
-# Prints the database id in each patroni.yaml that exists. Its scope is DATABASE:NODE.
-list_patroni_databases() {
-  local config_files=("$@")
-  local file
-  for file in "${config_files[@]}"; do
-    [[ ! -f "${file}" ]] || sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"
-  done
-}
-
-describe_created_database() {
-  local database="$1"
-  local stop_advice
-  stop_advice=$(describe_stopping_instances "${database}")
-  echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
-its original id and spec to ${RECOVERY_API}/v1/databases"
-}
-
-# Only warns, because the recovery must continue either way. Verification looks again when all hosts are back.
-report_database_drift() {
-  local unknown known database lost advice
-  set_marker from-backup
-  if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
-    warn 'could not compare the deployed databases with the backup. Verification will try again'
-    return 0
-  fi
-  for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
-    warn "database ${database} was ${advice}"
-  done
-  for database in ${known}; do
-    if lost=$(list_lost_instances "${database}") && [[ -n "${lost}" ]]; then
-      warn "database ${database} has no data on ${HOST}: it was deleted after the backup, or this disk is new. \
-Verification will show the remedy"
-    fi
-  done
-  if [[ -n "${known}" ]]; then
-    warn 'database specs are as old as the backup. Submit later changes again, or the next update will revert them'
-  fi
-}
-
 etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -1070,12 +977,105 @@ require_commands() {
   done
 }
 
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
+get_databases() {
+  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
+}
+
+list_databases() { get_databases | jq -r '.[].id'; }
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_stored_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints the database's instances that belong on this host but have no data directory here.
+list_lost_instances() {
+  local database="$1"
+  local instance directory
+  get_database_resources "${database}" \
+    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
+      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
+    | while read -r instance directory; do
+      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
+    done
+}
+
+# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
+# only the task history tells them apart. An update starts every instance again.
+list_stopped_instances() {
+  local database="$1"
+  api_get "/v1/databases/${database}/tasks" | jq -nr '
+    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update") then []
+      else . end)
+    | unique[]'
+}
+
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# Prints the databases that are deployed but unknown to the Control Plane.
+list_unknown_databases() {
+  local known deployed
+  known=$(list_databases) || return
+  deployed=$(list_deployed_databases) || return
+  jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
+}
+
+# Prints the database id in each patroni.yaml that exists. Its scope is DATABASE:NODE.
+list_patroni_databases() {
+  local config_files=("$@")
+  local file
+  for file in "${config_files[@]}"; do
+    if [[ -f "${file}" ]]; then sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"; fi
+  done
+}
+
+describe_created_database() {
+  local database="$1"
+  local stop_advice
+  stop_advice=$(describe_stopping_instances "${database}")
+  echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
+its original id and spec to ${RECOVERY_API}/v1/databases"
+}
+
+# Only warns, because the recovery must continue either way. Verification looks again when all hosts are back.
+report_database_drift() {
+  local unknown known database lost advice
+  set_marker from-backup
+  if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
+    warn 'could not compare the deployed databases with the backup. Verification will try again'
+    return 0
+  fi
+  for database in ${unknown}; do
+    advice=$(describe_created_database "${database}")
+    warn "database ${database} was ${advice}"
+  done
+  for database in ${known}; do
+    if lost=$(list_lost_instances "${database}") && [[ -n "${lost}" ]]; then
+      warn "database ${database} has no data on ${HOST}: it was deleted after the backup, or this disk is new. \
+Verification will show the remedy"
+    fi
+  done
+  if [[ -n "${known}" ]]; then
+    warn 'database specs are as old as the backup. Submit later changes again, or the next update will revert them'
+  fi
+}
+
 # Prints the services of all databases as a JSON array, or nothing if there are none.
 get_database_services() {
   local service_ids
   local -a services
   service_ids=$(docker service ls --quiet --filter label=pgedge.database.id) || return
-  [[ -n "${service_ids}" ]] || return 0
+  if [[ -z "${service_ids}" ]]; then return 0; fi
   mapfile -t services <<<"${service_ids}"
   docker service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
@@ -1096,7 +1096,7 @@ describe_stopping_instances() {
 restore_database_services() {
   local databases database node_ids nodes
   databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  [[ -n "${databases}" ]] || return 0
+  if [[ -z "${databases}" ]]; then return 0; fi
   node_ids=$(docker node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
   nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
@@ -1114,7 +1114,7 @@ repin_database_services() {
   changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
     .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
     | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
-  [[ -n "${changes}" ]] || return 0
+  if [[ -z "${changes}" ]]; then return 0; fi
   while read -r service old_constraint new_constraint; do
     run docker service update --detach --no-resolve-image \
       --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
@@ -1125,12 +1125,12 @@ restore_database() {
   local database="$1" nodes="$2"
   local resources stopped networks services requests kind name body
   resources=$(get_database_resources "${database}") || die_unreadable "${database}"
-  [[ "${resources}" != '{}' ]] || return 0
+  if [[ "${resources}" == '{}' ]]; then return 0; fi
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker network ls --format '{{.Name}}')
   services=$(get_service_names)
   requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
-  [[ -n "${requests}" ]] || return 0
+  if [[ -z "${requests}" ]]; then return 0; fi
   while read -r kind name body; do
     create_swarm_object "${kind}" "${name}" <<<"${body}"
   done <<<"${requests}"

@@ -86,7 +86,9 @@ preflight() {
   if ((${#RESTARTS[@]} > 0)) || is_corrected_stack_pending; then return; fi
   if has_marker "${SELF##*/}.done"; then
     verify_cluster
-    report_result
+    report_cluster
+    report_databases
+    require_healthy_databases
     exit_already_done
   fi
 }
@@ -98,7 +100,8 @@ apply() {
   # Before the databases, so that a broken one never leaves the recovery open.
   step '8.4 Close the recovery' close_recovery
   if is_corrected_stack_pending; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
-  step '8.3 Verify every database' report_result
+  step '8.4 Report the fault tolerance' report_cluster
+  step '8.3 Verify every database' verify_databases
   if [[ -e plan-recovery/new-swarm ]]; then
     step '8.3 Mark the new Swarm as complete' run rm -- plan-recovery/new-swarm
   fi
@@ -154,10 +157,9 @@ close_recovery() {
   if [[ -e plan-recovery/new-swarm ]]; then restore_database_services; fi
 }
 
-report_result() {
+report_cluster() {
   report_fault_tolerance
   report_stack_file
-  verify_databases
 }
 
 # ---- functions
@@ -279,304 +281,6 @@ write_file() {
   sync -- "${path}.new"
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
-}
-
-# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
-get_databases() {
-  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
-}
-
-list_databases() { get_databases | jq -r '.[].id'; }
-
-get_database() {
-  local database="$1"
-  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
-}
-
-# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
-# They include private keys.
-get_database_resources() {
-  local database="$1"
-  get_stored_value "/resource_state/${database}" \
-    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
-}
-
-# Prints the database's instances that belong on this host but have no data directory here.
-list_lost_instances() {
-  local database="$1"
-  local instance directory
-  get_database_resources "${database}" \
-    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
-      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
-    | while read -r instance directory; do
-      [[ -d "${directory}" ]] || echo "${instance}"
-    done
-}
-
-# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
-# only the task history tells them apart. An update starts every instance again.
-list_stopped_instances() {
-  local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nr '
-    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
-      if $task.type == "stop_instance" then . + [$task.instance_id]
-      elif $task.type == "start_instance" then . - [$task.instance_id]
-      elif $task.type | IN("create", "update") then []
-      else . end)
-    | unique[]'
-}
-
-# Prints what earlier scripts recorded about a database, or an empty record:
-#   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
-#   voters   the etcd members at the last update, which are the only ones in patroni.yaml
-# The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
-get_removal_record() {
-  local database="$1" database_file="$2"
-  etcdctl get --print-value-only "plan-recovery/removed/${database}" \
-    | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
-      | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
-}
-
-die_unreadable() {
-  local database="$1"
-  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
-}
-
-# Prints the databases that are deployed but unknown to the Control Plane.
-list_unknown_databases() {
-  local known deployed
-  known=$(list_databases) || return
-  deployed=$(list_deployed_databases) || return
-  jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
-}
-
-# Prints the database id in each patroni.yaml that exists. Its scope is DATABASE:NODE.
-list_patroni_databases() {
-  local config_files=("$@")
-  local file
-  for file in "${config_files[@]}"; do
-    [[ ! -f "${file}" ]] || sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"
-  done
-}
-
-describe_created_database() {
-  local database="$1"
-  local stop_advice
-  stop_advice=$(describe_stopping_instances "${database}")
-  echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
-its original id and spec to ${RECOVERY_API}/v1/databases"
-}
-
-# The API cannot delete a database whose instances no longer exist, until its resource state stops listing them.
-print_deletion_commands() {
-  local database="$1"
-  local key commands tls_options=''
-  key="$(get_key_root)/resource_state/${database}"
-  ((${#API_TLS[@]} == 0)) || printf -v tls_options '%q ' "${API_TLS[@]}"
-  commands=$(
-    cat <<EOF
-Only if database ${database} was deleted after the backup, run this as root to delete its entry again:
-    cd ${DATA_DIR@Q} && export PATH=${PATH@Q}
-    export ETCDCTL_ENDPOINTS=${ETCDCTL_ENDPOINTS@Q} ETCDCTL_CACERT=certificates/ca.crt
-    export ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
-    export ETCDCTL_USER="\$(jq -r '.etcd_username + ":" + .etcd_password' generated.config.json)"
-    etcdctl get -w json ${key@Q} | jq -r '.kvs[0].value' | base64 -d | gzip -cdf |
-      jq -c '.state.resources |= with_entries(select(.key | test("^monitor|patroni_cluster")))' |
-      etcdctl put ${key@Q}
-    curl ${tls_options}-g -X DELETE '${RECOVERY_API}/v1/databases/${database}?force=true'
-EOF
-  )
-  info "${commands}"
-}
-
-# Reads a database from standard input and prints its row of the table. Problems fail verification and notes
-# do not. Each argument lists ids, one per line.
-assess_database() {
-  local failed_before="$1" stopped="$2" lost="$3"
-  jq -c --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" --arg host "${HOST}" '
-    def listed($ids): IN(.id; $ids / "\n" | .[]);
-    def running: IN(.state; "available", "backing_up") and (.postgres.version or (.error // "") == "");
-    def excused: (running | not) and (listed($stopped) or listed($failed));
-    def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
-
-    [.instances[]?] as $instances
-    | [.spec.nodes[].name] as $nodes
-    | ($instances | map(select(running and .postgres.role == "primary"))) as $primaries
-    | ($instances | any(.spock.version)) as $spock
-    | [$primaries[] | select($spock) | . as $subscriber
-      | ($primaries[].node_name | select(. != $subscriber.node_name)) as $provider
-      | {$provider, subscriber: .node_name,
-        status: (first(.spock.subscriptions[]? | select(.provider_node == $provider).status) // "missing")}
-    ] as $subscriptions
-    | (.state == "failed" and listed($failed)) as $had_failed
-
-    | def state_problems:
-        # Since Control Plane 0.11, a stopped instance makes its database degraded.
-        select(.state == "available" or $had_failed
-          or (.state == "degraded" and any($instances[]; running | not)) | not)
-        | "the database is \(.state): see GET /v1/databases/\(.id)/tasks";
-      def instance_problems:
-        $instances[] | select(running or excused | not)
-        | if listed($lost) and $primaries != [] then
-            "\(.id) has no data on \($host): mount its disk, or rebuild it with if-needed/re-add-\($host)-on-\($host).sh"
-          elif listed($lost) then "\(.id) has no data on \($host): mount its disk, or restore a database backup"
-          else "\(.id) is \(.state)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)" end;
-      def node_problems:
-        $nodes[] as $node | ($instances | map(select(.node_name == $node))) as $members
-        | ($primaries | map(select(.node_name == $node)) | length) as $count
-        | select($count != 1 and (any($members[]; running) or ($members == [] and ($had_failed | not))))
-        | "\($node) has \($count) primaries: check patronictl list on its hosts";
-      def subscription_problems:
-        $subscriptions[] | select(.status == "replicating" or (.status == "missing" and $had_failed) | not)
-        | "replication from \(.provider) to \(.subscriber) is \(.status): check the Postgres log of \(.subscriber), "
-          + "and see Databases in the runbook";
-      def service_problems:
-        .service_instances[]? | select(.state == "running" or $had_failed | not)
-        | "service \(.service_id) is \(.state): check its log on \(.host_id)";
-
-    {
-      id,
-      primaries: ($primaries | ratio($nodes | length)),
-      replicas: (([.spec.nodes[].host_ids[1:][]] | length) as $total
-        | $instances | map(select(running)) - $primaries | ratio($total)),
-      replication: ($subscriptions | map(select(.status == "replicating"))
-        | ratio(if $spock then $nodes | length | . * (. - 1) else 0 end)),
-      subscriptions: [$subscriptions[].status],
-      down: ($instances != [] and all($instances[]; running or excused | not)),
-      problems: [state_problems, instance_problems, node_problems, subscription_problems, service_problems],
-      notes: [
-        (select($had_failed) | "the database had failed before the recovery"),
-        ($instances[] | select(excused)
-          | if listed($stopped) then "\(.id) was stopped on purpose: start it when you need it"
-            else "\(.id) had failed before the recovery" end)]
-    }'
-}
-
-# Prints the current row of every database. Fails if anything could not be read.
-get_database_rows() {
-  local databases database response stopped lost failed_before=''
-  [[ ! -e "${RUN_DIR}/failed-before" ]] || failed_before=$(<"${RUN_DIR}/failed-before")
-  databases=$(list_databases) || return
-  for database in ${databases}; do
-    response=$(get_database "${database}") || return
-    echo "${response}" >"${SCRATCH}/sampled-${database}.json"
-    stopped='' lost=''
-    if jq -e 'any(.instances[]?; .state != "available")' <<<"${response}" >/dev/null; then
-      stopped=$(list_stopped_instances "${database}") || return
-      lost=$(list_lost_instances "${database}") || return
-    fi
-    assess_database "${failed_before}" "${stopped}" "${lost}" <<<"${response}" || return
-  done
-}
-
-# Reads all samples so far, each an array of rows, and prints the rows to report. A broken subscription shows
-# as replicating whenever its worker restarts, so a database with subscriptions needs 6 good samples in a row,
-# or 12 once one was seen down. Until then it is unconfirmed, and keeps the row of its last bad sample.
-summarize_samples() {
-  jq -sc '[last[].id as $id | map(.[] | select(.id == $id))
-    | (if last.subscriptions == [] then 1 elif any(.[].subscriptions[]; . == "down") then 12 else 6 end) as $needed
-    | .[-$needed:] | map(select(.problems != [])) as $bad
-    | ($bad[-1] // last) + {unconfirmed: (last.problems == [] and ($bad != [] or length < $needed))}]'
-}
-
-# Samples the databases until all are confirmed healthy or the deadline passes, and prints their rows.
-sample_databases() {
-  local samples_file="${SCRATCH}/database-samples" started now rows summary waiting reported=''
-  local -r interval=5 # The Control Plane refreshes an instance's status this often.
-  # A database that looks healthy at the deadline may finish its samples, however slow the API is.
-  local extra_samples=12
-  : >"${samples_file}"
-  started=$(get_uptime)
-  while true; do
-    now=$(get_uptime)
-    if rows=$(get_database_rows 2>/dev/null); then
-      jq -sc . <<<"${rows}" >>"${samples_file}"
-      summary=$(summarize_samples <"${samples_file}")
-      waiting=$(jq -r --argjson left "$((started + DEADLINE_FRESH - now))" \
-        'map(select(.unconfirmed or (.problems != [] and $left > 0)).id) | join(", ")' <<<"${summary}")
-      if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH && extra_samples-- == 0)); then break; fi
-      [[ "${waiting}" == "${reported}" ]] || info "Watching the instances and subscriptions of ${waiting}"
-      reported="${waiting}"
-    elif ((now - started >= DEADLINE_FRESH)); then
-      die 75 "could not read the databases from ${RECOVERY_API}" \
-        'check the Control Plane log, then run this script again'
-    fi
-    sleep "${interval}"
-  done
-  jq -c '.[] | if .unconfirmed and .problems == []
-    then .problems = ["too few samples to confirm replication"] else . end' \
-    <<<"${summary}"
-}
-
-# Prints what host removals have left to do for a database, one item per line.
-list_database_follow_ups() {
-  local database="$1" voters="$2"
-  local database_file="${SCRATCH}/sampled-${database}.json" repair_file="${DATA_DIR}/plan-recovery/repairs/${database}"
-  get_removal_record "${database}" "${database_file}" \
-    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg host "${HOST}" '
-      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
-      | ($removed[] | "\(.) was removed: once it has joined again, run if-needed/re-add-\(.)-on-\($host).sh"),
-        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
-          | "Patroni does not know etcd member \(.): run if-needed/re-add-\(.)-on-\($host).sh")'
-  if [[ -e "${repair_file}" ]]; then
-    sort -u -- "${repair_file}"
-    echo "repair the nodes with pgEdge ACE (table-diff, then table-repair), then delete ${repair_file}"
-  fi
-}
-
-# Prints the rows of the final table.
-build_database_report() {
-  local rows row database voters follow_ups unknown advice
-  rows=$(sample_databases)
-  if [[ -n "${rows}" ]]; then
-    voters=$(get_voters)
-    while read -r row; do
-      database=$(jq -r .id <<<"${row}")
-      follow_ups=$(list_database_follow_ups "${database}" "${voters}")
-      jq -c --arg follow_ups "${follow_ups}" '.notes += $follow_ups / "\n"' <<<"${row}"
-    done <<<"${rows}"
-  fi
-  has_marker from-backup || return 0
-  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
-  for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
-    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
-  done
-}
-
-# Formats the rows on standard input, with one line for each thing that is left to do.
-format_database_table() {
-  jq -sr '
-    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-      (.[] | (.problems + .notes) as $items
-        | [.id, if .problems == [] then "ok" else "BROKEN" end,
-          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
-          ($items[1:][] | ["", "", "", "", "", .]))]
-    | (transpose | map(map(length) | max + 2)) as $widths
-    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
-}
-
-verify_databases() {
-  local rows table line down database broken
-  rows=$(build_database_report)
-  if [[ -z "${rows}" ]]; then
-    info 'The cluster has no databases'
-    return 0
-  fi
-  if has_marker from-backup; then
-    down=$(jq -r 'select(.down).id' <<<"${rows}")
-    for database in ${down}; do print_deletion_commands "${database}"; done
-    rows=$(jq -c 'if .down then
-      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
-      else . end' <<<"${rows}")
-  fi
-  table=$(format_database_table <<<"${rows}")
-  while IFS= read -r line; do info "${line}"; done <<<"${table}"
-  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${rows}")
-  if [[ -n "${broken}" ]]; then
-    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
-      'follow the table above, then run this script again'
-  fi
 }
 
 etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
@@ -1092,12 +796,342 @@ require_commands() {
   done
 }
 
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
+get_databases() {
+  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
+}
+
+list_databases() { get_databases | jq -r '.[].id'; }
+
+get_database() {
+  local database="$1"
+  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
+}
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_stored_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints the database's instances that belong on this host but have no data directory here.
+list_lost_instances() {
+  local database="$1"
+  local instance directory
+  get_database_resources "${database}" \
+    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
+      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
+    | while read -r instance directory; do
+      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
+    done
+}
+
+# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
+# only the task history tells them apart. An update starts every instance again.
+list_stopped_instances() {
+  local database="$1"
+  api_get "/v1/databases/${database}/tasks" | jq -nr '
+    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update") then []
+      else . end)
+    | unique[]'
+}
+
+# Prints what earlier scripts recorded about a database, or an empty record:
+#   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
+#   voters   the etcd members at the last update, which are the only ones in patroni.yaml
+#   deleted  the complete spec of a database that had no node left, from the moment its deletion began
+# The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
+get_removal_record() {
+  local database="$1" database_file="$2"
+  etcdctl get --print-value-only "plan-recovery/removed/${database}" \
+    | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
+      | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
+}
+
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# Prints the databases that are deployed but unknown to the Control Plane.
+list_unknown_databases() {
+  local known deployed
+  known=$(list_databases) || return
+  deployed=$(list_deployed_databases) || return
+  jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
+}
+
+# Prints the database id in each patroni.yaml that exists. Its scope is DATABASE:NODE.
+list_patroni_databases() {
+  local config_files=("$@")
+  local file
+  for file in "${config_files[@]}"; do
+    if [[ -f "${file}" ]]; then sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"; fi
+  done
+}
+
+describe_created_database() {
+  local database="$1"
+  local stop_advice
+  stop_advice=$(describe_stopping_instances "${database}")
+  echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
+its original id and spec to ${RECOVERY_API}/v1/databases"
+}
+
+# The API cannot delete a database whose instances no longer exist, until its resource state stops listing them.
+print_deletion_commands() {
+  local database="$1"
+  local key commands tls_options=''
+  key="$(get_key_root)/resource_state/${database}"
+  if ((${#API_TLS[@]} > 0)); then printf -v tls_options '%q ' "${API_TLS[@]}"; fi
+  commands=$(
+    cat <<EOF
+Only if database ${database} was deleted after the backup, run this as root to delete its entry again:
+    cd ${DATA_DIR@Q} && export PATH=${PATH@Q}
+    export ETCDCTL_ENDPOINTS=${ETCDCTL_ENDPOINTS@Q} ETCDCTL_CACERT=certificates/ca.crt
+    export ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
+    export ETCDCTL_USER="\$(jq -r '.etcd_username + ":" + .etcd_password' generated.config.json)"
+    etcdctl get -w json ${key@Q} | jq -r '.kvs[0].value' | base64 -d | gzip -cdf |
+      jq -c '.state.resources |= with_entries(select(.key | test("^monitor|^scheduler|patroni_cluster")))' |
+      etcdctl put ${key@Q}
+    curl ${tls_options}-g -X DELETE '${RECOVERY_API}/v1/databases/${database}?force=true'
+EOF
+  )
+  info "${commands}"
+}
+
+# Verification repeats the note until the operator deletes its file.
+add_repair_note() {
+  local database="$1" note="$2"
+  run mkdir -p -- plan-recovery/repairs
+  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
+}
+
+# Prints what host removals have left to do for a database, one item per line.
+list_database_follow_ups() {
+  local database="$1" voters="$2"
+  local database_file="${SCRATCH}/sampled-${database}.json" repair_file="${DATA_DIR}/plan-recovery/repairs/${database}"
+  get_removal_record "${database}" "${database_file}" \
+    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg host "${HOST}" '
+      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
+      | ($removed[] | "\(.) was removed: once it has joined again, run if-needed/re-add-\(.)-on-\($host).sh"),
+        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
+          | "Patroni does not know etcd member \(.): run if-needed/re-add-\(.)-on-\($host).sh")'
+  if [[ -e "${repair_file}" ]]; then
+    sort -u -- "${repair_file}"
+    echo "repair the nodes with pgEdge ACE (table-diff, then table-repair), then delete ${repair_file}"
+  fi
+}
+
+# Prints the rows of the final table.
+build_database_report() {
+  local rows row database voters follow_ups unknown advice
+  rows=$(sample_databases)
+  if [[ -n "${rows}" ]]; then
+    voters=$(get_voters)
+    while read -r row; do
+      database=$(jq -r .id <<<"${row}")
+      follow_ups=$(list_database_follow_ups "${database}" "${voters}")
+      jq -c --arg follow_ups "${follow_ups}" '.notes += $follow_ups / "\n"' <<<"${row}"
+    done <<<"${rows}"
+  fi
+  has_marker from-backup || return 0
+  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
+  for database in ${unknown}; do
+    advice=$(describe_created_database "${database}")
+    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
+  done
+}
+
+# Formats the rows on standard input, with one line for each thing that is left to do.
+format_database_table() {
+  jq -sr '
+    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
+      (.[] | (.problems + .notes) as $items
+        | [.id, if .problems == [] then "ok" else "BROKEN" end,
+          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
+          ($items[1:][] | ["", "", "", "", "", .]))]
+    | (transpose | map(map(length) | max + 2)) as $widths
+    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
+}
+
+# Prints the final table, and sets DATABASE_ROWS.
+report_databases() {
+  local table line down database
+  DATABASE_ROWS=$(build_database_report)
+  if [[ -z "${DATABASE_ROWS}" ]]; then
+    info 'The cluster has no databases'
+    return 0
+  fi
+  if has_marker from-backup; then
+    down=$(jq -r 'select(.down).id' <<<"${DATABASE_ROWS}")
+    for database in ${down}; do print_deletion_commands "${database}"; done
+    DATABASE_ROWS=$(jq -c 'if .down then
+      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
+      else . end' <<<"${DATABASE_ROWS}")
+  fi
+  table=$(format_database_table <<<"${DATABASE_ROWS}")
+  while IFS= read -r line; do info "${line}"; done <<<"${table}"
+}
+
+# A subscription that gets a new slot looks healthy again, but never receives the rows that were written meanwhile.
+note_broken_subscriptions() {
+  local notes database note
+  notes=$(jq -r '.id as $id | .subscriptions[]? | select(.status == "down")
+    | "\($id) \(.subscriber) may be missing rows of \(.provider), because its subscription was down"' \
+    <<<"${DATABASE_ROWS}")
+  if [[ -z "${notes}" ]]; then return 0; fi
+  while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
+}
+
+require_healthy_databases() {
+  local broken unfinished
+  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${broken}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
+      'follow the table above, then run this script again'
+  fi
+  unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
+}
+
+verify_databases() {
+  report_databases
+  note_broken_subscriptions
+  require_healthy_databases
+}
+
+# Reads a database from standard input and prints its row of the table. Problems fail verification and notes
+# do not. Each argument lists ids, one per line.
+assess_database() {
+  local failed_before="$1" stopped="$2" lost="$3"
+  jq -c --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" --arg host "${HOST}" '
+    def listed($ids): IN(.id; $ids / "\n" | .[]);
+    def running: IN(.state; "available", "backing_up") and (.postgres.version or (.error // "") == "");
+    def excused: (running | not) and (listed($stopped) or listed($failed));
+    def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
+
+    [.instances[]?] as $instances
+    | [.spec.nodes[].name] as $nodes
+    | ($instances | map(select(running and .postgres.role == "primary"))) as $primaries
+    | ($instances | any(.spock.version)) as $spock
+    | [$primaries[] | select($spock) | . as $subscriber
+      | ($primaries[].node_name | select(. != $subscriber.node_name)) as $provider
+      | {$provider, subscriber: .node_name,
+        status: (first(.spock.subscriptions[]? | select(.provider_node == $provider).status) // "missing")}
+    ] as $subscriptions
+    | (.state == "failed" and listed($failed)) as $had_failed
+
+    | def state_problems:
+        # Since Control Plane 0.11, a stopped instance makes its database degraded.
+        select(.state == "available" or $had_failed
+          or (.state == "degraded" and any($instances[]; running | not)) | not)
+        | "the database is \(.state): see GET /v1/databases/\(.id)/tasks";
+      def instance_problems:
+        $instances[] | select(running or excused | not)
+        | if listed($lost) and $primaries != [] then
+            "\(.id) has no data on \($host): mount its disk, or rebuild it with if-needed/re-add-\($host)-on-\($host).sh"
+          elif listed($lost) then "\(.id) has no data on \($host): mount its disk, or restore a database backup"
+          else "\(.id) is \(.state)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)" end;
+      def node_problems:
+        $nodes[] as $node | ($instances | map(select(.node_name == $node))) as $members
+        | ($primaries | map(select(.node_name == $node)) | length) as $count
+        | select($count != 1 and (any($members[]; running) or ($members == [] and ($had_failed | not))))
+        | "\($node) has \($count) primaries: check patronictl list on its hosts";
+      def subscription_problems:
+        $subscriptions[] | select(.status == "replicating" or (.status == "missing" and $had_failed) | not)
+        | "replication from \(.provider) to \(.subscriber) is \(.status): check the Postgres log of \(.subscriber), "
+          + "and see Databases in the runbook";
+      def service_problems:
+        .service_instances[]? | select(.state == "running" or $had_failed | not)
+        | "service \(.service_id) is \(.state): check its log on \(.host_id)";
+
+    {
+      id,
+      primaries: ($primaries | ratio($nodes | length)),
+      replicas: (([.spec.nodes[].host_ids[1:][]] | length) as $total
+        | $instances | map(select(running)) - $primaries | ratio($total)),
+      replication: ($subscriptions | map(select(.status == "replicating"))
+        | ratio(if $spock then $nodes | length | . * (. - 1) else 0 end)),
+      $subscriptions,
+      down: ($instances != [] and all($instances[]; running or excused | not)),
+      problems: [state_problems, instance_problems, node_problems, subscription_problems, service_problems],
+      notes: [
+        (select($had_failed) | "the database had failed before the recovery"),
+        ($instances[] | select(excused)
+          | if listed($stopped) then "\(.id) was stopped on purpose: start it when you need it"
+            else "\(.id) had failed before the recovery" end)]
+    }'
+}
+
+# Prints the current row of every database. Fails if anything could not be read.
+get_database_rows() {
+  local databases database response stopped lost failed_before=''
+  if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
+  databases=$(list_databases) || return
+  for database in ${databases}; do
+    response=$(get_database "${database}") || return
+    echo "${response}" >"${SCRATCH}/sampled-${database}.json"
+    stopped='' lost=''
+    if jq -e 'any(.instances[]?; .state != "available")' <<<"${response}" >/dev/null; then
+      stopped=$(list_stopped_instances "${database}") || return
+      lost=$(list_lost_instances "${database}") || return
+    fi
+    assess_database "${failed_before}" "${stopped}" "${lost}" <<<"${response}" || return
+  done
+}
+
+# Reads all samples so far, each an array of rows, and prints the rows to report. A broken subscription shows
+# as replicating whenever its worker restarts, so a database with subscriptions needs 6 good samples in a row,
+# or 12 once one was seen down. Until then it is unconfirmed, and keeps the row of its last bad sample.
+summarize_samples() {
+  jq -sc '[last[].id as $id | map(.[] | select(.id == $id))
+    | (if last.subscriptions == [] then 1 elif any(.[].subscriptions[]; .status == "down") then 12
+      else 6 end) as $needed
+    | .[-$needed:] | map(select(.problems != [])) as $bad
+    | ($bad[-1] // last) + {unconfirmed: (last.problems == [] and ($bad != [] or length < $needed))}]'
+}
+
+# Samples the databases until all are confirmed healthy or the deadline passes, and prints their rows.
+sample_databases() {
+  local samples_file="${SCRATCH}/database-samples" started now rows summary waiting reported=''
+  local -r interval=5 # The Control Plane refreshes an instance's status this often.
+  # A database that looks healthy at the deadline may finish its samples, however slow the API is.
+  local extra_samples=12
+  : >"${samples_file}"
+  started=$(get_uptime)
+  while true; do
+    now=$(get_uptime)
+    if rows=$(get_database_rows 2>/dev/null); then
+      jq -sc . <<<"${rows}" >>"${samples_file}"
+      summary=$(summarize_samples <"${samples_file}")
+      waiting=$(jq -r --argjson left "$((started + DEADLINE_FRESH - now))" \
+        'map(select(.unconfirmed or (.problems != [] and $left > 0)).id) | join(", ")' <<<"${summary}")
+      if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH && extra_samples-- == 0)); then break; fi
+      if [[ "${waiting}" != "${reported}" ]]; then info "Watching the instances and subscriptions of ${waiting}"; fi
+      reported="${waiting}"
+    elif ((now - started >= DEADLINE_FRESH)); then
+      die 75 "could not read the databases from ${RECOVERY_API}" \
+        'check the Control Plane log, then run this script again'
+    fi
+    sleep "${interval}"
+  done
+  jq -c '.[] | if .unconfirmed and .problems == []
+    then .problems = ["too few samples to confirm replication"] else . end' \
+    <<<"${summary}"
+}
+
 # Prints the services of all databases as a JSON array, or nothing if there are none.
 get_database_services() {
   local service_ids
   local -a services
   service_ids=$(docker service ls --quiet --filter label=pgedge.database.id) || return
-  [[ -n "${service_ids}" ]] || return 0
+  if [[ -z "${service_ids}" ]]; then return 0; fi
   mapfile -t services <<<"${service_ids}"
   docker service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
@@ -1118,7 +1152,7 @@ describe_stopping_instances() {
 restore_database_services() {
   local databases database node_ids nodes
   databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  [[ -n "${databases}" ]] || return 0
+  if [[ -z "${databases}" ]]; then return 0; fi
   node_ids=$(docker node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
   nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
@@ -1136,7 +1170,7 @@ repin_database_services() {
   changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
     .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
     | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
-  [[ -n "${changes}" ]] || return 0
+  if [[ -z "${changes}" ]]; then return 0; fi
   while read -r service old_constraint new_constraint; do
     run docker service update --detach --no-resolve-image \
       --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
@@ -1147,12 +1181,12 @@ restore_database() {
   local database="$1" nodes="$2"
   local resources stopped networks services requests kind name body
   resources=$(get_database_resources "${database}") || die_unreadable "${database}"
-  [[ "${resources}" != '{}' ]] || return 0
+  if [[ "${resources}" == '{}' ]]; then return 0; fi
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker network ls --format '{{.Name}}')
   services=$(get_service_names)
   requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
-  [[ -n "${requests}" ]] || return 0
+  if [[ -z "${requests}" ]]; then return 0; fi
   while read -r kind name body; do
     create_swarm_object "${kind}" "${name}" <<<"${body}"
   done <<<"${requests}"

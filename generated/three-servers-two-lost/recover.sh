@@ -22,6 +22,7 @@
 #   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
 #   --also HOST,HOST   other hosts that are permanently lost
 #   --accept-divergence DB,DB   continue although the surviving nodes of these databases may hold different rows
+#   --delete-database DB,DB   delete these databases if none of their nodes has survived
 #   --release DB,DB   update these databases although an operation is stuck or a node has no primary
 #   --connect-as USER   the database user for supporting services that have none
 #
@@ -67,6 +68,7 @@ readonly -A OPTION_SYNTAX=(
   ['--swarm-token-file']='FILE'
   ['--also']='HOST,HOST'
   ['--accept-divergence']='DB,DB'
+  ['--delete-database']='DB,DB'
   ['--release']='DB,DB'
   ['--connect-as']='USER'
 )
@@ -77,8 +79,8 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   '04-start-on-host-1.sh start host-1 host-1 always'
   '05-reattach-on-host-2.sh reattach host-2 host-2 always --swarm-token-file'
   '06-reattach-on-host-3.sh reattach host-3 host-3 always --swarm-token-file'
-  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --accept-divergence --release --connect-as'
-  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --accept-divergence --release --connect-as'
+  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --accept-divergence --delete-database --release --connect-as'
+  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --accept-divergence --delete-database --release --connect-as'
   'if-needed/03-join-on-host-2.sh join host-2 host-2 if-needed --swarm-token-file'
   'if-needed/04-join-on-host-3.sh join host-3 host-3 if-needed --swarm-token-file'
   '07-verify-on-host-1.sh verify host-1 host-1 always'
@@ -130,8 +132,9 @@ require_valid_host_options() {
 is_needed() {
   local role="$1" subject="$2" when="$3"
   if [[ "${subject}" == "${RECOVERY_HOST}" ]]; then
-    [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_restore_phase "${role}" || ! is_cluster_up
-    return
+    # Other hosts can tell from the API that phases 1 to 4 are done.
+    if [[ "${HOST}" != "${RECOVERY_HOST}" ]] && is_restore_phase "${role}" && is_cluster_up; then return 1; fi
+    return 0
   fi
   case "${role}" in
     remove)
@@ -155,7 +158,7 @@ is_restore_phase() {
   is_one_of "${role}" prepare restore rewrite start
 }
 
-# Phases 1 to 4 need no second look while the cluster that they restored is serving.
+# Phases 1 to 4 need no dry run while the cluster that they restored is serving.
 is_finished_phase() {
   local script="$1" role="$2"
   local directory="${DATA_DIR_OF["${HOST}"]}/plan-recovery"

@@ -1073,184 +1073,6 @@ api_request() {
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
-# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
-# their names, because the clock may have been wrong.
-list_archives() {
-  local file
-  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
-    fi
-  done | sort -rn | cut -f 2-
-}
-
-# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
-list_backup_files() {
-  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
-  local -a newer=() older=()
-  [[ -d "${directory}" ]] || return 0
-  archives=$(list_archives)
-  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
-  while IFS= read -r file; do
-    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
-      newer+=("${file}")
-    else
-      older+=("${file}")
-    fi
-  done <<<"${snapshots}"
-  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
-}
-
-# Prints "encrypted", "archive" or "snapshot". The content decides, because files get renamed in transit.
-get_backup_format() {
-  local file="$1" magic
-  magic=$(head -c 18 -- "${file}" | tr -d '\0')
-  case "${magic}" in
-    age-encryption.org) echo encrypted ;;
-    manifest.json) echo archive ;;
-    *) echo snapshot ;;
-  esac
-}
-
-# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
-hash_stream() {
-  openssl dgst -sha256 -r | cut -d ' ' -f 1
-}
-
-# Writes the etcd snapshot in an archive to standard output.
-stream_snapshot() {
-  local file="$1" format="$2"
-  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
-  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
-  if [[ "${format}" == 'encrypted' ]]; then
-    age --decrypt --identity "${OPTIONS[--identity]}" <"${file}" | "${extract[@]}"
-  else
-    "${extract[@]}" <"${file}"
-  fi
-}
-
-# Exits because a backup is unusable.
-reject_backup() {
-  local file="$1" problem="$2"
-  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
-}
-
-# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
-has_valid_trailer() {
-  local file="$1" expected actual
-  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
-  actual=$(head -c -32 -- "${file}" | hash_stream) || return
-  [[ "${actual}" == "${expected}" ]]
-}
-
-# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
-get_snapshot_facts() {
-  local file="$1" size token
-  size=$(stat -L -c %s -- "${file}") || return
-  # The cluster's join token starts with the fingerprint of its CA.
-  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
-  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
-  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
-    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
-      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
-}
-
-# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
-open_snapshot() {
-  local file="$1" directory="$2" size created facts trailer_check=''
-  size=$(stat -L -c %s -- "${file}")
-  created=$(stat -L -c %Y -- "${file}")
-  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
-  if ((size % 512 == 32)); then
-    has_valid_trailer "${file}" || exit 1 &
-    trailer_check="$!"
-  elif ((size == 0 || size % 512 != 0)); then
-    reject_backup "${file}" 'is truncated, or is not a backup'
-  fi
-  facts=$(get_snapshot_facts "${file}") || facts=''
-  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
-    reject_backup "${file}" 'is damaged: its checksum does not match'
-  fi
-  [[ -n "${facts}" ]] || reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'
-  jq --argjson created "${created}" '. + {$created, host: null}' <<<"${facts}" >"${directory}/manifest.json"
-}
-
-# Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.
-read_archive_head() {
-  local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
-  if [[ "${format}" == 'archive' ]]; then
-    size=$(stat -L -c %s -- "${file}")
-    ((size % 10240 == 0)) || reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
-    head -c 16M -- "${file}" >"${target}"
-    return
-  fi
-  [[ -n "${identity}" ]] || die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
-  [[ -f "${identity}" ]] || die 64 "key file ${identity} not found" 'correct the path after --identity'
-  type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
-    'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
-  # age also fails when head stops reading, so its exit status means nothing here.
-  error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
-  [[ -s "${target}" ]] || die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
-    'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
-}
-
-# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
-unpack_manifest() {
-  local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
-    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
-    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
-  fi
-  format=$(jq -r .format "${directory}/manifest.json")
-  [[ "${format}" == 'backup/1' ]] || die 78 "${file} has the unknown format ${format}" \
-    'use the bundle that made this backup'
-  cluster=$(jq -r .cluster "${directory}/manifest.json")
-  [[ "${cluster}" == "${CLUSTER}" ]] || die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
-    "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
-}
-
-# Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
-open_archive() {
-  local file="$1" format="$2" directory="$3" checksums expected actual
-  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
-  type -P tar >/dev/null || die 69 'tar is not installed' 'install tar'
-  read_archive_head "${file}" "${format}" "${archive_head}"
-  unpack_manifest "${file}" "${archive_head}" "${directory}"
-
-  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
-  if ! cut -c 67- <<<"${checksums}" \
-    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
-    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
-    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
-  fi
-  rm -- "${archive_head}"
-
-  expected=$(jq -r '.files."snapshot.db"' "${manifest}")
-  actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
-    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
-  [[ "${actual}" == "${expected}" ]] || reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
-}
-
-# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
-# archive, certificates and configuration.
-open_backup() {
-  local file="$1" directory="$2" format version ca
-  [[ -f "${file}" ]] || die 78 "backup ${file} not found" 'copy it to this host, or correct the path'
-  mkdir -p -- "${directory}"
-  format=$(get_backup_format "${file}")
-  if [[ "${format}" == 'snapshot' ]]; then
-    open_snapshot "${file}" "${directory}"
-  else
-    open_archive "${file}" "${format}" "${directory}"
-  fi
-  version=$(jq -r .storageVersion "${directory}/manifest.json")
-  [[ "${version}" =~ ^3\.[56](\.|$) ]] || die 78 "${file} has etcd storage version ${version}, not 3.6" \
-    'use a backup that no later etcd release has opened'
-  ca=$(jq -r .ca "${directory}/manifest.json")
-  [[ -n "${ca}" ]] || die 78 "${file} is not a Control Plane backup: it holds no join token" \
-    "use a backup of ${CLUSTER}"
-}
-
 # The password goes into the environment, because any user can read a command line.
 load_credentials() {
   local directory="$1"
@@ -1537,6 +1359,206 @@ require_etcd_tools() {
       die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
     fi
   done
+}
+
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local file
+  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
+list_backup_files() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
+  local -a newer=() older=()
+  if [[ ! -d "${directory}" ]]; then return 0; fi
+  archives=$(list_archives)
+  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
+  while IFS= read -r file; do
+    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
+      newer+=("${file}")
+    else
+      older+=("${file}")
+    fi
+  done <<<"${snapshots}"
+  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
+}
+
+# Prints "encrypted", "archive" or "snapshot". The content decides, because files get renamed in transit.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 18 -- "${file}" | tr -d '\0')
+  case "${magic}" in
+    age-encryption.org) echo encrypted ;;
+    manifest.json) echo archive ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
+hash_stream() {
+  openssl dgst -sha256 -r | cut -d ' ' -f 1
+}
+
+# Writes the etcd snapshot in an archive to standard output.
+stream_snapshot() {
+  local file="$1" format="$2"
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  if [[ "${format}" == 'encrypted' ]]; then
+    age --decrypt --identity "${OPTIONS[--identity]}" <"${file}" | "${extract[@]}"
+  else
+    "${extract[@]}" <"${file}"
+  fi
+}
+
+# Exits because a backup is unusable.
+reject_backup() {
+  local file="$1" problem="$2"
+  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
+}
+
+# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+has_valid_trailer() {
+  local file="$1" expected actual
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
+  actual=$(head -c -32 -- "${file}" | hash_stream) || return
+  [[ "${actual}" == "${expected}" ]]
+}
+
+# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
+get_snapshot_facts() {
+  local file="$1" size token
+  size=$(stat -L -c %s -- "${file}") || return
+  # The cluster's join token starts with the fingerprint of its CA.
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
+  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
+  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
+    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
+      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
+}
+
+# Prints the voting members in a snapshot. etcd stores each as JSON, and a learner has a further field before its name.
+# A member that was removed shortly before may still be in a free page, which errs on the safe side.
+get_snapshot_voters() {
+  local file="$1"
+  local entries
+  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || entries=''
+  sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
+}
+
+# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
+open_snapshot() {
+  local file="$1" directory="$2" size created facts voters trailer_check=''
+  size=$(stat -L -c %s -- "${file}")
+  created=$(stat -L -c %Y -- "${file}")
+  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
+  if ((size % 512 == 32)); then
+    has_valid_trailer "${file}" || exit 1 &
+    trailer_check="$!"
+  elif ((size == 0 || size % 512 != 0)); then
+    reject_backup "${file}" 'is truncated, or is not a backup'
+  fi
+  facts=$(get_snapshot_facts "${file}") || facts=''
+  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
+    reject_backup "${file}" 'is damaged: its checksum does not match'
+  fi
+  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
+  voters=$(get_snapshot_voters "${file}")
+  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
+    <<<"${facts}" >"${directory}/manifest.json"
+}
+
+# Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.
+read_archive_head() {
+  local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
+  if [[ "${format}" == 'archive' ]]; then
+    size=$(stat -L -c %s -- "${file}")
+    if ((size % 10240 != 0)); then reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'; fi
+    head -c 16M -- "${file}" >"${target}"
+    return
+  fi
+  if [[ -z "${identity}" ]]; then
+    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  fi
+  if [[ ! -f "${identity}" ]]; then die 64 "key file ${identity} not found" 'correct the path after --identity'; fi
+  type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
+    'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
+  # age also fails when head stops reading, so its exit status means nothing here.
+  error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
+  if [[ ! -s "${target}" ]]; then
+    die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
+      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+  fi
+}
+
+# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
+unpack_manifest() {
+  local file="$1" archive_head="$2" directory="$3" format cluster
+  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
+    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
+  fi
+  format=$(jq -r .format "${directory}/manifest.json")
+  if [[ "${format}" != 'backup/1' ]]; then
+    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
+  fi
+  cluster=$(jq -r .cluster "${directory}/manifest.json")
+  if [[ "${cluster}" != "${CLUSTER}" ]]; then
+    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
+      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
+  fi
+}
+
+# Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
+open_archive() {
+  local file="$1" format="$2" directory="$3" checksums expected actual
+  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
+  type -P tar >/dev/null || die 69 'tar is not installed' 'install tar'
+  read_archive_head "${file}" "${format}" "${archive_head}"
+  unpack_manifest "${file}" "${archive_head}" "${directory}"
+
+  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
+  if ! cut -c 67- <<<"${checksums}" \
+    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
+    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
+  fi
+  rm -- "${archive_head}"
+
+  expected=$(jq -r '.files."snapshot.db"' "${manifest}")
+  actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
+    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  if [[ "${actual}" != "${expected}" ]]; then
+    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
+  fi
+}
+
+# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
+# archive, certificates and configuration.
+open_backup() {
+  local file="$1" directory="$2" format version ca
+  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
+  mkdir -p -- "${directory}"
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    open_snapshot "${file}" "${directory}"
+  else
+    open_archive "${file}" "${format}" "${directory}"
+  fi
+  version=$(jq -r .storageVersion "${directory}/manifest.json")
+  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
+    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup that no later etcd release has opened'
+  fi
+  ca=$(jq -r .ca "${directory}/manifest.json")
+  if [[ -z "${ca}" ]]; then
+    die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
+  fi
 }
 
 # Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so

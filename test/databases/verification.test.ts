@@ -35,10 +35,18 @@ test('a subscription that is down in one of four samples is broken', async () =>
   );
 });
 
+test('once a broken subscription runs again, the table still asks for the repair', async () => {
+  const { cluster, verify } = await startWith('healthy-with-replicas');
+  cluster.samples = [readRecording('broken-subscription')];
+  expectExit(await verify(), 75);
+  cluster.samples = [];
+  expectExit(await verify(), 0, /db2 +ok .* n1 may be missing rows of n2/u, 'table-repair');
+});
+
 test('a subscription that was down passes after twelve good samples', async () => {
   const { cluster, verify } = await startWith('healthy-with-replicas');
   cluster.samples = [readRecording('broken-subscription'), ...Array(50).fill(cluster.database)];
-  expectExit(await verify(), 0);
+  expectExit(await verify(), 0, /db2 +ok .* nothing/u);
   expect(cluster.reads).toBe(13);
 });
 

@@ -71,42 +71,6 @@ apply() {
 
 # ---- functions
 
-# Points etcdctl at this host's member. Without a leader, nobody can log in to it.
-require_live_etcd() {
-  export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
-  if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
-    die 75 "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
-      'run triage.sh; once the cluster is healthy, run this script again'
-  fi
-}
-
-# A backup briefly needs room for two copies of the database. It never takes the room that a recovery would need.
-require_backup_space() {
-  local directory="${DATA_DIR}/plan-recovery/snapshots"
-  local devices size available
-  if [[ -L "${directory}" && ! -d "${directory}" ]] \
-    || { findmnt --fstab --mountpoint "${directory}" && ! mountpoint "${directory}"; } >/dev/null 2>&1; then
-    die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
-  fi
-  directory=$(get_existing_parent "${directory}")
-  devices=$(stat -L -c %d -- . "${directory}" | sort -u | wc -l)
-  if ((devices == 1)); then
-    require_free_space etcd 5
-    return
-  fi
-  size=$(du -kL etcd/member/snap/db | cut -f 1)
-  available=$(df -k --output=avail "${directory}" | tail -n 1)
-  if ((available <= 2 * size)); then
-    die 78 "${directory} has ${available// /} KiB free, but $((2 * size)) KiB are needed" \
-      'free up space there, then run this script again'
-  fi
-}
-
-# What an interrupted backup has left may be all that fills the disk, so create_backup checks after removing it.
-require_room_for_backup() {
-  if [[ ! -d plan-recovery/snapshots/.partial ]]; then require_backup_space; fi
-}
-
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
   require_this_machine
@@ -354,6 +318,100 @@ poll_until() {
   done
 }
 
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires version 3.6 of the named etcd tools: the Control Plane cannot read data that etcd 3.7 has opened.
+require_etcd_tools() {
+  local name argument version
+  local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
+    if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
+    version=$(command "${name}" "${argument}" 2>&1) || true
+    if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
+      die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
+    fi
+  done
+}
+
+# Points etcdctl at this host's member. Without a leader, nobody can log in to it.
+require_live_etcd() {
+  export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
+  if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
+    die 75 "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
+      'run triage.sh; once the cluster is healthy, run this script again'
+  fi
+}
+
+# A backup briefly needs room for two copies of the database. It never takes the room that a recovery would need.
+require_backup_space() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots"
+  local devices size available
+  if [[ -L "${directory}" && ! -d "${directory}" ]] \
+    || { findmnt --fstab --mountpoint "${directory}" && ! mountpoint "${directory}"; } >/dev/null 2>&1; then
+    die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
+  fi
+  directory=$(get_existing_parent "${directory}")
+  devices=$(stat -L -c %d -- . "${directory}" | sort -u | wc -l)
+  if ((devices == 1)); then
+    require_free_space etcd 5
+    return
+  fi
+  size=$(du -kL etcd/member/snap/db | cut -f 1)
+  available=$(df -k --output=avail "${directory}" | tail -n 1)
+  if ((available <= 2 * size)); then
+    die 78 "${directory} has ${available// /} KiB free, but $((2 * size)) KiB are needed" \
+      'free up space there, then run this script again'
+  fi
+}
+
+# What an interrupted backup has left may be all that fills the disk, so create_backup checks after removing it.
+require_room_for_backup() {
+  if [[ ! -d plan-recovery/snapshots/.partial ]]; then require_backup_space; fi
+}
+
 require_timer_scripts() {
   local script
   for script in "${SELF%/*}/"{snapshot,rehearse}"-on-${HOST}.sh"; do
@@ -457,64 +515,6 @@ remove_timers() {
   done
   run rm -rf -- "/etc/systemd/system/${name}@.service" "/usr/local/lib/${name:?}"
   run systemctl daemon-reload
-}
-
-# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
-use_bundled_tools() {
-  local architecture expected found folder
-  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
-  architecture=$(uname -m)
-  architecture="${architecture/#x86_64/amd64}"
-  architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
-
-  for folder in "${SELF%/*}"{,/..,/../..}; do
-    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
-      continue
-    fi
-    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
-      || [[ "${found}" != "${expected}" ]]; then
-      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-    fi
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
-    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
-    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
-    return
-  done
-  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
-}
-
-require_executable_tools() {
-  local directory="$1"
-  local unusable
-  unusable=$(find "${directory}" ! -executable)
-  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
-    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
-      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
-  fi
-}
-
-require_commands() {
-  local name
-  for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
-  done
-}
-
-# Requires version 3.6 of the named etcd tools: the Control Plane cannot read data that etcd 3.7 has opened.
-require_etcd_tools() {
-  local name argument version
-  local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
-  for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
-    if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
-    version=$(command "${name}" "${argument}" 2>&1) || true
-    if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
-      die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
-    fi
-  done
 }
 
 require_service_manager() { require_commands 'docker'; }

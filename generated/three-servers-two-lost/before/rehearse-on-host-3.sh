@@ -34,6 +34,7 @@ readonly API_URL='http://192.168.104.3:3000'
 readonly PEER_URL='https://192.168.104.3:2380'
 readonly NEXT='nothing'
 readonly CLUSTER='acme'
+readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
 readonly STACK='control-plane'
 readonly STACK_FILE=''
@@ -90,391 +91,6 @@ require_api_certificates() {
       die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
     fi
   done
-}
-
-# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
-# their names, because the clock may have been wrong.
-list_archives() {
-  local file
-  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
-    fi
-  done | sort -rn | cut -f 2-
-}
-
-# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
-list_backup_files() {
-  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
-  local -a newer=() older=()
-  [[ -d "${directory}" ]] || return 0
-  archives=$(list_archives)
-  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
-  while IFS= read -r file; do
-    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
-      newer+=("${file}")
-    else
-      older+=("${file}")
-    fi
-  done <<<"${snapshots}"
-  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
-}
-
-# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
-list_backups() {
-  local files file revision created summary
-  files=$(list_backup_files)
-  [[ -n "${files}" ]] || return 0
-  while IFS= read -r file; do
-    if [[ "${file}" == *.db ]]; then
-      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
-      revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
-      created=$(stat -L -c %Y -- "${file}") || created=''
-    else
-      summary=$(tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') || summary=''
-      read -r revision created <<<"${summary}"
-    fi
-    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
-  done <<<"${files}" 2>/dev/null
-}
-
-# Prints "encrypted", "archive" or "snapshot". The content decides, because files get renamed in transit.
-get_backup_format() {
-  local file="$1" magic
-  magic=$(head -c 18 -- "${file}" | tr -d '\0')
-  case "${magic}" in
-    age-encryption.org) echo encrypted ;;
-    manifest.json) echo archive ;;
-    *) echo snapshot ;;
-  esac
-}
-
-# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
-hash_stream() {
-  openssl dgst -sha256 -r | cut -d ' ' -f 1
-}
-
-# Writes the etcd snapshot in an archive to standard output.
-stream_snapshot() {
-  local file="$1" format="$2"
-  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
-  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
-  if [[ "${format}" == 'encrypted' ]]; then
-    age --decrypt --identity "${OPTIONS[--identity]}" <"${file}" | "${extract[@]}"
-  else
-    "${extract[@]}" <"${file}"
-  fi
-}
-
-# Exits because a backup is unusable.
-reject_backup() {
-  local file="$1" problem="$2"
-  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
-}
-
-# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
-has_valid_trailer() {
-  local file="$1" expected actual
-  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
-  actual=$(head -c -32 -- "${file}" | hash_stream) || return
-  [[ "${actual}" == "${expected}" ]]
-}
-
-# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
-get_snapshot_facts() {
-  local file="$1" size token
-  size=$(stat -L -c %s -- "${file}") || return
-  # The cluster's join token starts with the fingerprint of its CA.
-  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
-  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
-  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
-    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
-      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
-}
-
-# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
-open_snapshot() {
-  local file="$1" directory="$2" size created facts trailer_check=''
-  size=$(stat -L -c %s -- "${file}")
-  created=$(stat -L -c %Y -- "${file}")
-  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
-  if ((size % 512 == 32)); then
-    has_valid_trailer "${file}" || exit 1 &
-    trailer_check="$!"
-  elif ((size == 0 || size % 512 != 0)); then
-    reject_backup "${file}" 'is truncated, or is not a backup'
-  fi
-  facts=$(get_snapshot_facts "${file}") || facts=''
-  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
-    reject_backup "${file}" 'is damaged: its checksum does not match'
-  fi
-  [[ -n "${facts}" ]] || reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'
-  jq --argjson created "${created}" '. + {$created, host: null}' <<<"${facts}" >"${directory}/manifest.json"
-}
-
-# Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.
-read_archive_head() {
-  local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
-  if [[ "${format}" == 'archive' ]]; then
-    size=$(stat -L -c %s -- "${file}")
-    ((size % 10240 == 0)) || reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
-    head -c 16M -- "${file}" >"${target}"
-    return
-  fi
-  [[ -n "${identity}" ]] || die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
-  [[ -f "${identity}" ]] || die 64 "key file ${identity} not found" 'correct the path after --identity'
-  type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
-    'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
-  # age also fails when head stops reading, so its exit status means nothing here.
-  error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
-  [[ -s "${target}" ]] || die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
-    'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
-}
-
-# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
-unpack_manifest() {
-  local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
-    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
-    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
-  fi
-  format=$(jq -r .format "${directory}/manifest.json")
-  [[ "${format}" == 'backup/1' ]] || die 78 "${file} has the unknown format ${format}" \
-    'use the bundle that made this backup'
-  cluster=$(jq -r .cluster "${directory}/manifest.json")
-  [[ "${cluster}" == "${CLUSTER}" ]] || die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
-    "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
-}
-
-# Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
-open_archive() {
-  local file="$1" format="$2" directory="$3" checksums expected actual
-  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
-  type -P tar >/dev/null || die 69 'tar is not installed' 'install tar'
-  read_archive_head "${file}" "${format}" "${archive_head}"
-  unpack_manifest "${file}" "${archive_head}" "${directory}"
-
-  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
-  if ! cut -c 67- <<<"${checksums}" \
-    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
-    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
-    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
-  fi
-  rm -- "${archive_head}"
-
-  expected=$(jq -r '.files."snapshot.db"' "${manifest}")
-  actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
-    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
-  [[ "${actual}" == "${expected}" ]] || reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
-}
-
-# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
-# archive, certificates and configuration.
-open_backup() {
-  local file="$1" directory="$2" format version ca
-  [[ -f "${file}" ]] || die 78 "backup ${file} not found" 'copy it to this host, or correct the path'
-  mkdir -p -- "${directory}"
-  format=$(get_backup_format "${file}")
-  if [[ "${format}" == 'snapshot' ]]; then
-    open_snapshot "${file}" "${directory}"
-  else
-    open_archive "${file}" "${format}" "${directory}"
-  fi
-  version=$(jq -r .storageVersion "${directory}/manifest.json")
-  [[ "${version}" =~ ^3\.[56](\.|$) ]] || die 78 "${file} has etcd storage version ${version}, not 3.6" \
-    'use a backup that no later etcd release has opened'
-  ca=$(jq -r .ca "${directory}/manifest.json")
-  [[ -n "${ca}" ]] || die 78 "${file} is not a Control Plane backup: it holds no join token" \
-    "use a backup of ${CLUSTER}"
-}
-
-# Writes the etcd snapshot of a backup that open_backup has verified.
-extract_snapshot() {
-  local file="$1" target="$2" format
-  format=$(get_backup_format "${file}")
-  if [[ "${format}" == 'snapshot' ]]; then
-    cp -T --reflink=auto -- "${file}" "${target}"
-  else
-    stream_snapshot "${file}" "${format}" >"${target}"
-  fi
-}
-
-# Points etcdctl at this host's member. Without a leader, nobody can log in to it.
-require_live_etcd() {
-  export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
-  if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
-    die 75 "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
-      'run triage.sh; once the cluster is healthy, run this script again'
-  fi
-}
-
-# A backup briefly needs room for two copies of the database. It never takes the room that a recovery would need.
-require_backup_space() {
-  local directory="${DATA_DIR}/plan-recovery/snapshots"
-  local devices size available
-  if [[ -L "${directory}" && ! -d "${directory}" ]] \
-    || { findmnt --fstab --mountpoint "${directory}" && ! mountpoint "${directory}"; } >/dev/null 2>&1; then
-    die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
-  fi
-  directory=$(get_existing_parent "${directory}")
-  devices=$(stat -L -c %d -- . "${directory}" | sort -u | wc -l)
-  if ((devices == 1)); then
-    require_free_space etcd 5
-    return
-  fi
-  size=$(du -kL etcd/member/snap/db | cut -f 1)
-  available=$(df -k --output=avail "${directory}" | tail -n 1)
-  if ((available <= 2 * size)); then
-    die 78 "${directory} has ${available// /} KiB free, but $((2 * size)) KiB are needed" \
-      'free up space there, then run this script again'
-  fi
-}
-
-remove_partial_backup() {
-  if [[ -n "${STAGING_DIR}" ]]; then run rm -rf -- "${STAGING_DIR:?}"; fi
-}
-
-# Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
-# does not: an incomplete backup is better than none.
-create_backup() {
-  local trailer_check flushing
-  STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
-  EXIT_HOOKS+=(remove_partial_backup)
-  remove_partial_backup
-  require_backup_space
-  run mkdir -p -- "${STAGING_DIR}" "${SCRATCH}/contents"
-  collect_configuration "${SCRATCH}/contents" "$@"
-
-  # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
-  run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
-    --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
-  has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
-  trailer_check="$!"
-  write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
-  run_tar --create "${SCRATCH}/contents"
-  sync -- "${STAGING_DIR}/archive.tar" &
-  flushing="$!"
-  run_tar --compare "${SCRATCH}/contents" || reject_new_backup 'the archive differs from the files that were put in it'
-  wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
-  run rm -- "${STAGING_DIR}/snapshot.db"
-  wait "${flushing}" || reject_new_backup 'it could not be flushed to disk'
-
-  BACKUP_FILE=$(get_next_archive_path)
-  run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
-  run sync -- "${BACKUP_FILE%/*}"
-  record_backup "${SCRATCH}/contents/manifest.json"
-  remove_partial_backup
-  info "Saved: ${BACKUP_FILE}"
-}
-
-reject_new_backup() {
-  local problem="$1"
-  die 1 "the new backup failed verification and was discarded: ${problem}" \
-    'run this script again; if it fails again, check dmesg for disk errors and run triage.sh'
-}
-
-note_missing() {
-  local item="$1"
-  MISSING+="${MISSING:+; }${item}"
-}
-
-# Copies everything except the snapshot into a directory.
-collect_configuration() {
-  local directory="$1"
-  local size
-  run cp -RLp -- certificates generated.config.json "${directory}/"
-  collect_files "${directory}" "${@:2}"
-  collect_service_files "${directory}"
-  size=$(du -sk -- "${directory}" | cut -f 1)
-  if ((size > 8192)); then # see read_archive_head
-    die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
-      'remove the large files from before.files or certificates/'
-  fi
-}
-
-collect_files() {
-  local directory="$1"
-  local path target
-  for path in "${@:2}"; do
-    if [[ "${path}" == /* && -f "${path}" ]]; then
-      target=$(realpath --no-symlinks -- "${path}")
-      run install -D -m 600 -- "${path}" "${directory}/files${target}"
-    elif [[ -n "${path}" ]]; then
-      note_missing "${path}"
-    fi
-  done
-}
-
-# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
-filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
-
-# Prints the paths of the API's TLS files in a Control Plane configuration file.
-list_configured_files() {
-  local config="$1"
-  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
-}
-
-# Describes the snapshot and the files in a directory, in manifest.json there.
-write_manifest() {
-  local directory="$1" snapshot="$2"
-  local hashing created voters facts snapshot_ca own_ca checksums
-  created=$(date +%s)
-  hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
-  hashing="$!"
-  voters=$(get_voters)
-  facts=$(get_snapshot_facts "${snapshot}") || reject_new_backup 'etcdutl cannot read the snapshot'
-  wait "${hashing}"
-  snapshot_ca=$(jq -r .ca <<<"${facts}")
-  own_ca=$(get_ca_fingerprint "${directory}/certificates/ca.crt")
-  [[ "${snapshot_ca}" == "${own_ca}" ]] \
-    || reject_new_backup 'the snapshot and certificates/ belong to different clusters'
-
-  checksums=$(cd -- "${directory}" && find . -type f -printf '%P\0' | sort -z \
-    | xargs -0 sha256sum --zero | tr '\0' '\n')
-  checksums+=$'\n'"$(<"${SCRATCH}/snapshot.sha256")  snapshot.db"
-  jq -nR --arg cluster "${CLUSTER}" --arg host "${HOST}" --argjson created "${created}" --argjson facts "${facts}" \
-    --arg missing "${MISSING}" --arg voters "${voters}" \
-    '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
-      + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
-    <<<"${checksums}" >"${directory}/manifest.json"
-  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
-}
-
-# Creates the staged archive from a directory and the staged snapshot, or compares it with them.
-run_tar() {
-  local operation="$1" directory="$2"
-  local listing
-  local -a names
-  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
-  mapfile -t names <<<"${listing}"
-  # The ustar format cannot hold a file of 8 GiB.
-  run tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${STAGING_DIR}/archive.tar" \
-    -C "${directory}" manifest.json manifest.sha256 "${names[@]}" -C "${STAGING_DIR}" snapshot.db
-}
-
-get_next_archive_path() {
-  local newest timestamp sequence=1
-  newest=$(list_archives | sed -n 1p)
-  if [[ "${newest}" =~ ([0-9]+)\.tar$ ]]; then sequence=$((BASH_REMATCH[1] + 1)); fi
-  timestamp=$(date -u +%Y%m%dT%H%M%SZ)
-  printf '%s\n' "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-${timestamp}-${sequence}.tar"
-}
-
-# watch.sh reads this record.
-record_backup() {
-  local manifest="$1"
-  local record
-  record=$(jq -r --arg file "${BACKUP_FILE}" '"time \(.created)", "file \($file)", "revision \(.revision)",
-    "complete \(if .missing == "" then "yes" else "no" end)"' "${manifest}")
-  run write_file plan-recovery/backup <<<"${record}"
-}
-
-require_complete_backup() {
-  local missing="$1"
-  if [[ -n "${missing}" ]]; then
-    die 1 "${BACKUP_FILE} is incomplete. Missing: ${missing}" \
-      "supply what is missing or correct the inventory, then run: bash before/snapshot-on-${HOST}.sh --apply"
-  fi
 }
 
 # Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
@@ -699,11 +315,13 @@ require_free_loopback_ports() {
   fi
 }
 
-# Restores a snapshot as a new cluster whose only member is this host.
+# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
+# earlier restore had, even on a rebuilt machine.
 restore_snapshot() {
-  local file="$1" directory="$2" cluster_token="$3"
-  local size
-  local -a options=("${@:4}")
+  local file="$1" directory="$2"
+  local size cluster_token
+  local -a options=("${@:3}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)"
   size=$(stat -L -c %s -- "${file}")
   if ((size % 512 == 0)); then options+=(--skip-hash-check); fi # a raw copy of member/snap/db has no checksum
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
@@ -909,124 +527,6 @@ require_known_server() {
   fi
 }
 
-# From here on, any failure is recorded. Otherwise watch.sh would keep reporting the last success.
-begin_rehearsal() {
-  RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_REVISION=0 RESTORE_SECONDS=0
-  BACKUP_FILE=$(list_archives | sed -n 1p)
-  if ! is_dry_run; then EXIT_HOOKS+=(end_rehearsal); fi
-}
-
-# After a failure, the log of the temporary etcd stays.
-end_rehearsal() {
-  local now
-  if [[ ! -d plan-recovery ]]; then return; fi
-  remove_rehearsal_data
-  now=$(date +%s)
-  printf '%s\n' "time ${now}" "result ${REHEARSAL_RESULT}" "snapshot ${BACKUP_FILE}" "revision ${BACKUP_REVISION}" \
-    "seconds ${RESTORE_SECONDS}" | run write_file plan-recovery/rehearsal
-}
-
-remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapshot.db"; }
-
-fail_rehearsal() {
-  local problem="$1"
-  die 78 "${BACKUP_FILE} ${problem}" "run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
-}
-
-require_known_voters() {
-  local voters voter
-  if ! voters=$(get_known_voters "${PEER_URL}"); then
-    die 75 "${PEER_URL} does not list the etcd members" \
-      'check the peer port in the inventory, then run this script again'
-  fi
-  for voter in ${voters//,/ }; do
-    if [[ "${voter}" != '(unstarted)' ]]; then require_known_server "${voter}"; fi
-  done
-}
-
-get_current_revision() { etcdctl get -w json plan-recovery | jq -e .header.revision; }
-
-# Sets LIVE_KEYS to the etcd keys of the hosts and databases that the API lists.
-load_live_keys() {
-  local kind
-  LIVE_KEYS=''
-  for kind in hosts databases; do
-    if ! LIVE_KEYS+=" $(api_request 15 -f "${API_URL}/v1/${kind}" \
-      | jq -nr --arg kind "${kind}" 'input | .[$kind] // [] | "/\($kind)/\(.[].id)"' 2>/dev/null)"; then
-      die 75 "the API at ${API_URL} does not list the ${kind}" \
-        'run triage.sh; once the cluster is healthy, run this script again'
-    fi
-  done
-}
-
-# Runs phase 1's checks on the archive. From here on, etcd and etcdctl use only the archive's credentials.
-verify_rehearsed_backup() {
-  local missing voter
-  run renice -n 10 -p "$$" || true
-  run ionice -c 3 -p "$$" || true
-  LIVE_REVISION=$(get_current_revision)
-  SOURCE='backup' CREDENTIALS_DIR=''
-  load_backup
-  if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
-  for voter in ${BACKUP_VOTERS}; do
-    if ! is_one_of "${voter}" "${SERVERS[@]}"; then fail_rehearsal "lists the unknown server ${voter}"; fi
-  done
-  missing=$(jq -r .missing "${CREDENTIALS_DIR}/manifest.json")
-  require_complete_backup "${missing}"
-  require_service_in_backup "${CREDENTIALS_DIR}"
-  require_recoverable_host "${CREDENTIALS_DIR}"
-  require_free_space "${BACKUP_FILE}" 2
-}
-
-# The arguments are further options for etcdutl.
-restore_rehearsed_backup() {
-  local started failure
-  started=$(get_uptime)
-  remove_rehearsal_data
-  run mkdir -p -- "${RUN_DIR}"
-  run extract_snapshot "${BACKUP_FILE}" "${RUN_DIR}/snapshot.db"
-  restore_snapshot "${RUN_DIR}/snapshot.db" "${RUN_DIR}/copy" rehearsal "$@"
-  if ! start_temporary_etcd "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; then
-    failure=$(get_etcd_failure)
-    die 78 "etcd does not start on the restored data: ${failure:-no error reported}" \
-      "read ${DATA_DIR}/${RUN_DIR}/etcd.log, correct the cause, then run this script again"
-  fi
-  RESTORE_SECONDS=$(($(get_uptime) - started))
-}
-
-compare_with_cluster() {
-  local voters root keys key
-  voters=$(get_voters)
-  if [[ "${voters}" != "${HOST}" ]]; then fail_rehearsal "restores with the voting members ${voters}"; fi
-  root=$(get_key_root)
-  keys=$(
-    etcdctl get --prefix --keys-only "${root}/hosts/"
-    etcdctl get --prefix --keys-only "${root}/databases/"
-  )
-  for key in ${LIVE_KEYS}; do
-    if ! is_listed "${root}${key}" "${keys}"; then fail_rehearsal "does not contain ${key}"; fi
-  done
-}
-
-# A backup that is a whole revision bump behind was taken before the last recovery.
-finish_rehearsal() {
-  local token_window="$1" revision_bump="$2"
-  local created now elapsed loss writes=$((LIVE_REVISION - BACKUP_REVISION))
-  stop_temporary_etcd
-  run rm -rf -- "${RUN_DIR:?}"
-  created=$(jq -r .created "${CREDENTIALS_DIR}/manifest.json")
-  now=$(date +%s)
-  if ((created > now)); then fail_rehearsal 'is dated in the future, so its age is unknown'; fi
-  if ((writes < 0)); then fail_rehearsal "has revision ${BACKUP_REVISION}, but the cluster is at ${LIVE_REVISION}"; fi
-  elapsed=$(get_age "${created}")
-  loss="${writes} writes from the last ${elapsed} would be lost"
-  if ((now - created >= 48 * 3600 || (revision_bump > 0 && writes >= revision_bump))); then
-    fail_rehearsal "is out of date: ${loss}"
-  fi
-  REHEARSAL_RESULT='passed' RESTORE_SECONDS=$((RESTORE_SECONDS + token_window))
-  info "This cluster could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
-}
-
 # The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
@@ -1205,6 +705,531 @@ require_etcd_tools() {
   done
 }
 
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local file
+  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
+list_backup_files() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
+  local -a newer=() older=()
+  if [[ ! -d "${directory}" ]]; then return 0; fi
+  archives=$(list_archives)
+  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
+  while IFS= read -r file; do
+    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
+      newer+=("${file}")
+    else
+      older+=("${file}")
+    fi
+  done <<<"${snapshots}"
+  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
+}
+
+# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
+list_backups() {
+  local files file revision created summary
+  files=$(list_backup_files)
+  if [[ -z "${files}" ]]; then return 0; fi
+  while IFS= read -r file; do
+    if [[ "${file}" == *.db ]]; then
+      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
+      revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
+      created=$(stat -L -c %Y -- "${file}") || created=''
+    else
+      summary=$(tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') || summary=''
+      read -r revision created <<<"${summary}"
+    fi
+    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
+  done <<<"${files}" 2>/dev/null
+}
+
+# Prints "encrypted", "archive" or "snapshot". The content decides, because files get renamed in transit.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 18 -- "${file}" | tr -d '\0')
+  case "${magic}" in
+    age-encryption.org) echo encrypted ;;
+    manifest.json) echo archive ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
+hash_stream() {
+  openssl dgst -sha256 -r | cut -d ' ' -f 1
+}
+
+# Writes the etcd snapshot in an archive to standard output.
+stream_snapshot() {
+  local file="$1" format="$2"
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  if [[ "${format}" == 'encrypted' ]]; then
+    age --decrypt --identity "${OPTIONS[--identity]}" <"${file}" | "${extract[@]}"
+  else
+    "${extract[@]}" <"${file}"
+  fi
+}
+
+# Exits because a backup is unusable.
+reject_backup() {
+  local file="$1" problem="$2"
+  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
+}
+
+# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+has_valid_trailer() {
+  local file="$1" expected actual
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
+  actual=$(head -c -32 -- "${file}" | hash_stream) || return
+  [[ "${actual}" == "${expected}" ]]
+}
+
+# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
+get_snapshot_facts() {
+  local file="$1" size token
+  size=$(stat -L -c %s -- "${file}") || return
+  # The cluster's join token starts with the fingerprint of its CA.
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
+  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
+  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
+    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
+      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
+}
+
+# Prints the voting members in a snapshot. etcd stores each as JSON, and a learner has a further field before its name.
+# A member that was removed shortly before may still be in a free page, which errs on the safe side.
+get_snapshot_voters() {
+  local file="$1"
+  local entries
+  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || entries=''
+  sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
+}
+
+# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
+open_snapshot() {
+  local file="$1" directory="$2" size created facts voters trailer_check=''
+  size=$(stat -L -c %s -- "${file}")
+  created=$(stat -L -c %Y -- "${file}")
+  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
+  if ((size % 512 == 32)); then
+    has_valid_trailer "${file}" || exit 1 &
+    trailer_check="$!"
+  elif ((size == 0 || size % 512 != 0)); then
+    reject_backup "${file}" 'is truncated, or is not a backup'
+  fi
+  facts=$(get_snapshot_facts "${file}") || facts=''
+  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
+    reject_backup "${file}" 'is damaged: its checksum does not match'
+  fi
+  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
+  voters=$(get_snapshot_voters "${file}")
+  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
+    <<<"${facts}" >"${directory}/manifest.json"
+}
+
+# Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.
+read_archive_head() {
+  local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
+  if [[ "${format}" == 'archive' ]]; then
+    size=$(stat -L -c %s -- "${file}")
+    if ((size % 10240 != 0)); then reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'; fi
+    head -c 16M -- "${file}" >"${target}"
+    return
+  fi
+  if [[ -z "${identity}" ]]; then
+    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  fi
+  if [[ ! -f "${identity}" ]]; then die 64 "key file ${identity} not found" 'correct the path after --identity'; fi
+  type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
+    'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
+  # age also fails when head stops reading, so its exit status means nothing here.
+  error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
+  if [[ ! -s "${target}" ]]; then
+    die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
+      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+  fi
+}
+
+# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
+unpack_manifest() {
+  local file="$1" archive_head="$2" directory="$3" format cluster
+  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
+    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
+  fi
+  format=$(jq -r .format "${directory}/manifest.json")
+  if [[ "${format}" != 'backup/1' ]]; then
+    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
+  fi
+  cluster=$(jq -r .cluster "${directory}/manifest.json")
+  if [[ "${cluster}" != "${CLUSTER}" ]]; then
+    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
+      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
+  fi
+}
+
+# Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
+open_archive() {
+  local file="$1" format="$2" directory="$3" checksums expected actual
+  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
+  type -P tar >/dev/null || die 69 'tar is not installed' 'install tar'
+  read_archive_head "${file}" "${format}" "${archive_head}"
+  unpack_manifest "${file}" "${archive_head}" "${directory}"
+
+  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
+  if ! cut -c 67- <<<"${checksums}" \
+    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
+    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
+  fi
+  rm -- "${archive_head}"
+
+  expected=$(jq -r '.files."snapshot.db"' "${manifest}")
+  actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
+    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  if [[ "${actual}" != "${expected}" ]]; then
+    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
+  fi
+}
+
+# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
+# archive, certificates and configuration.
+open_backup() {
+  local file="$1" directory="$2" format version ca
+  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
+  mkdir -p -- "${directory}"
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    open_snapshot "${file}" "${directory}"
+  else
+    open_archive "${file}" "${format}" "${directory}"
+  fi
+  version=$(jq -r .storageVersion "${directory}/manifest.json")
+  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
+    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup that no later etcd release has opened'
+  fi
+  ca=$(jq -r .ca "${directory}/manifest.json")
+  if [[ -z "${ca}" ]]; then
+    die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
+  fi
+}
+
+# Writes the etcd snapshot of a backup that open_backup has verified.
+extract_snapshot() {
+  local file="$1" target="$2" format
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    cp -T --reflink=auto -- "${file}" "${target}"
+  else
+    stream_snapshot "${file}" "${format}" >"${target}"
+  fi
+}
+
+# Points etcdctl at this host's member. Without a leader, nobody can log in to it.
+require_live_etcd() {
+  export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
+  if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
+    die 75 "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
+      'run triage.sh; once the cluster is healthy, run this script again'
+  fi
+}
+
+# A backup briefly needs room for two copies of the database. It never takes the room that a recovery would need.
+require_backup_space() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots"
+  local devices size available
+  if [[ -L "${directory}" && ! -d "${directory}" ]] \
+    || { findmnt --fstab --mountpoint "${directory}" && ! mountpoint "${directory}"; } >/dev/null 2>&1; then
+    die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
+  fi
+  directory=$(get_existing_parent "${directory}")
+  devices=$(stat -L -c %d -- . "${directory}" | sort -u | wc -l)
+  if ((devices == 1)); then
+    require_free_space etcd 5
+    return
+  fi
+  size=$(du -kL etcd/member/snap/db | cut -f 1)
+  available=$(df -k --output=avail "${directory}" | tail -n 1)
+  if ((available <= 2 * size)); then
+    die 78 "${directory} has ${available// /} KiB free, but $((2 * size)) KiB are needed" \
+      'free up space there, then run this script again'
+  fi
+}
+
+remove_partial_backup() {
+  if [[ -n "${STAGING_DIR}" ]]; then run rm -rf -- "${STAGING_DIR:?}"; fi
+}
+
+# Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
+# does not: an incomplete backup is better than none.
+create_backup() {
+  local trailer_check flushing
+  STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
+  EXIT_HOOKS+=(remove_partial_backup)
+  remove_partial_backup
+  require_backup_space
+  run mkdir -p -- "${STAGING_DIR}" "${SCRATCH}/contents"
+  collect_configuration "${SCRATCH}/contents" "$@"
+
+  # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
+  run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
+    --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
+  has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
+  trailer_check="$!"
+  write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
+  run_tar --create "${SCRATCH}/contents"
+  sync -- "${STAGING_DIR}/archive.tar" &
+  flushing="$!"
+  run_tar --compare "${SCRATCH}/contents" || reject_new_backup 'the archive differs from the files that were put in it'
+  wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
+  run rm -- "${STAGING_DIR}/snapshot.db"
+  wait "${flushing}" || reject_new_backup 'it could not be flushed to disk'
+
+  BACKUP_FILE=$(get_next_archive_path)
+  run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
+  run sync -- "${BACKUP_FILE%/*}"
+  record_backup "${SCRATCH}/contents/manifest.json"
+  remove_partial_backup
+  info "Saved: ${BACKUP_FILE}"
+}
+
+reject_new_backup() {
+  local problem="$1"
+  die 1 "the new backup failed verification and was discarded: ${problem}" \
+    'run this script again; if it fails again, check dmesg for disk errors and run triage.sh'
+}
+
+note_missing() {
+  local item="$1"
+  MISSING+="${MISSING:+; }${item}"
+}
+
+# Copies everything except the snapshot into a directory.
+collect_configuration() {
+  local directory="$1"
+  local size
+  run cp -RLp -- certificates generated.config.json "${directory}/"
+  collect_files "${directory}" "${@:2}"
+  collect_service_files "${directory}"
+  size=$(du -sk -- "${directory}" | cut -f 1)
+  if ((size > 8192)); then # see read_archive_head
+    die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
+      'remove the large files from before.files or certificates/'
+  fi
+}
+
+collect_files() {
+  local directory="$1"
+  local path target
+  for path in "${@:2}"; do
+    if [[ "${path}" == /* && -f "${path}" ]]; then
+      target=$(realpath --no-symlinks -- "${path}")
+      run install -D -m 600 -- "${path}" "${directory}/files${target}"
+    elif [[ -n "${path}" ]]; then
+      note_missing "${path}"
+    fi
+  done
+}
+
+# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
+filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
+
+# Prints the paths of the API's TLS files in a Control Plane configuration file.
+list_configured_files() {
+  local config="$1"
+  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
+}
+
+# Describes the snapshot and the files in a directory, in manifest.json there.
+write_manifest() {
+  local directory="$1" snapshot="$2"
+  local hashing created voters facts snapshot_ca own_ca checksums
+  created=$(date +%s)
+  hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
+  hashing="$!"
+  voters=$(get_voters)
+  facts=$(get_snapshot_facts "${snapshot}") || reject_new_backup 'etcdutl cannot read the snapshot'
+  wait "${hashing}"
+  snapshot_ca=$(jq -r .ca <<<"${facts}")
+  own_ca=$(get_ca_fingerprint "${directory}/certificates/ca.crt")
+  [[ "${snapshot_ca}" == "${own_ca}" ]] \
+    || reject_new_backup 'the snapshot and certificates/ belong to different clusters'
+
+  checksums=$(cd -- "${directory}" && find . -type f -printf '%P\0' | sort -z \
+    | xargs -0 sha256sum --zero | tr '\0' '\n')
+  checksums+=$'\n'"$(<"${SCRATCH}/snapshot.sha256")  snapshot.db"
+  jq -nR --arg cluster "${CLUSTER}" --arg host "${HOST}" --argjson created "${created}" --argjson facts "${facts}" \
+    --arg missing "${MISSING}" --arg voters "${voters}" \
+    '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
+      + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
+    <<<"${checksums}" >"${directory}/manifest.json"
+  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
+}
+
+# Creates the staged archive from a directory and the staged snapshot, or compares it with them.
+run_tar() {
+  local operation="$1" directory="$2"
+  local listing
+  local -a names
+  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
+  mapfile -t names <<<"${listing}"
+  # The ustar format cannot hold a file of 8 GiB.
+  run tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${STAGING_DIR}/archive.tar" \
+    -C "${directory}" manifest.json manifest.sha256 "${names[@]}" -C "${STAGING_DIR}" snapshot.db
+}
+
+get_next_archive_path() {
+  local newest timestamp sequence=1
+  newest=$(list_archives | sed -n 1p)
+  if [[ "${newest}" =~ ([0-9]+)\.tar$ ]]; then sequence=$((BASH_REMATCH[1] + 1)); fi
+  timestamp=$(date -u +%Y%m%dT%H%M%SZ)
+  printf '%s\n' "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-${timestamp}-${sequence}.tar"
+}
+
+# watch.sh reads this record.
+record_backup() {
+  local manifest="$1"
+  local record
+  record=$(jq -r --arg file "${BACKUP_FILE}" '"time \(.created)", "file \($file)", "revision \(.revision)",
+    "complete \(if .missing == "" then "yes" else "no" end)"' "${manifest}")
+  run write_file plan-recovery/backup <<<"${record}"
+}
+
+require_complete_backup() {
+  local missing="$1"
+  if [[ -n "${missing}" ]]; then
+    die 1 "${BACKUP_FILE} is incomplete. Missing: ${missing}" \
+      "supply what is missing or correct the inventory, then run: bash before/snapshot-on-${HOST}.sh --apply"
+  fi
+}
+
+# From here on, any failure is recorded. Otherwise watch.sh would keep reporting the last success.
+begin_rehearsal() {
+  RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_REVISION=0 RESTORE_SECONDS=0
+  BACKUP_FILE=$(list_archives | sed -n 1p)
+  if ! is_dry_run; then EXIT_HOOKS+=(end_rehearsal); fi
+}
+
+# After a failure, the log of the temporary etcd stays.
+end_rehearsal() {
+  local now
+  if [[ ! -d plan-recovery ]]; then return; fi
+  remove_rehearsal_data
+  now=$(date +%s)
+  printf '%s\n' "time ${now}" "result ${REHEARSAL_RESULT}" "snapshot ${BACKUP_FILE}" "revision ${BACKUP_REVISION}" \
+    "seconds ${RESTORE_SECONDS}" | run write_file plan-recovery/rehearsal
+}
+
+remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapshot.db"; }
+
+fail_rehearsal() {
+  local problem="$1"
+  die 78 "${BACKUP_FILE} ${problem}" "run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
+}
+
+require_known_voters() {
+  local voters voter
+  if ! voters=$(get_known_voters "${PEER_URL}"); then
+    die 75 "${PEER_URL} does not list the etcd members" \
+      'check the peer port in the inventory, then run this script again'
+  fi
+  for voter in ${voters//,/ }; do
+    if [[ "${voter}" != '(unstarted)' ]]; then require_known_server "${voter}"; fi
+  done
+}
+
+get_current_revision() { etcdctl get -w json plan-recovery | jq -e .header.revision; }
+
+# Sets LIVE_KEYS to the etcd keys of the hosts and databases that the API lists.
+load_live_keys() {
+  local kind
+  LIVE_KEYS=''
+  for kind in hosts databases; do
+    if ! LIVE_KEYS+=" $(api_request 15 -f "${API_URL}/v1/${kind}" \
+      | jq -nr --arg kind "${kind}" 'input | .[$kind] // [] | "/\($kind)/\(.[].id)"' 2>/dev/null)"; then
+      die 75 "the API at ${API_URL} does not list the ${kind}" \
+        'run triage.sh; once the cluster is healthy, run this script again'
+    fi
+  done
+}
+
+# Runs phase 1's checks on the archive. From here on, etcd and etcdctl use only the archive's credentials.
+verify_rehearsed_backup() {
+  local missing voter
+  run renice -n 10 -p "$$" || true
+  run ionice -c 3 -p "$$" || true
+  LIVE_REVISION=$(get_current_revision)
+  SOURCE='backup' CREDENTIALS_DIR=''
+  load_backup
+  if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
+  for voter in ${BACKUP_VOTERS}; do
+    if ! is_one_of "${voter}" "${SERVERS[@]}"; then fail_rehearsal "lists the unknown server ${voter}"; fi
+  done
+  missing=$(jq -r .missing "${CREDENTIALS_DIR}/manifest.json")
+  require_complete_backup "${missing}"
+  require_service_in_backup "${CREDENTIALS_DIR}"
+  require_recoverable_host "${CREDENTIALS_DIR}"
+  require_free_space "${BACKUP_FILE}" 2
+}
+
+# The arguments are further options for etcdutl.
+restore_rehearsed_backup() {
+  local started failure
+  started=$(get_uptime)
+  remove_rehearsal_data
+  run mkdir -p -- "${RUN_DIR}"
+  run extract_snapshot "${BACKUP_FILE}" "${RUN_DIR}/snapshot.db"
+  restore_snapshot "${RUN_DIR}/snapshot.db" "${RUN_DIR}/copy" "$@"
+  if ! start_temporary_etcd "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; then
+    failure=$(get_etcd_failure)
+    die 78 "etcd does not start on the restored data: ${failure:-no error reported}" \
+      "read ${DATA_DIR}/${RUN_DIR}/etcd.log, correct the cause, then run this script again"
+  fi
+  RESTORE_SECONDS=$(($(get_uptime) - started))
+}
+
+compare_with_cluster() {
+  local voters root keys key
+  voters=$(get_voters)
+  if [[ "${voters}" != "${HOST}" ]]; then fail_rehearsal "restores with the voting members ${voters}"; fi
+  root=$(get_key_root)
+  keys=$(
+    etcdctl get --prefix --keys-only "${root}/hosts/"
+    etcdctl get --prefix --keys-only "${root}/databases/"
+  )
+  for key in ${LIVE_KEYS}; do
+    if ! is_listed "${root}${key}" "${keys}"; then fail_rehearsal "does not contain ${key}"; fi
+  done
+}
+
+# A backup that is a whole revision bump behind was taken before the last recovery.
+finish_rehearsal() {
+  local token_window="$1" revision_bump="$2"
+  local created now elapsed loss writes=$((LIVE_REVISION - BACKUP_REVISION))
+  stop_temporary_etcd
+  run rm -rf -- "${RUN_DIR:?}"
+  created=$(jq -r .created "${CREDENTIALS_DIR}/manifest.json")
+  now=$(date +%s)
+  if ((created > now)); then fail_rehearsal 'is dated in the future, so its age is unknown'; fi
+  if ((writes < 0)); then fail_rehearsal "has revision ${BACKUP_REVISION}, but the cluster is at ${LIVE_REVISION}"; fi
+  elapsed=$(get_age "${created}")
+  loss="${writes} writes from the last ${elapsed} would be lost"
+  if ((now - created >= 48 * 3600 || (revision_bump > 0 && writes >= revision_bump))); then
+    fail_rehearsal "is out of date: ${loss}"
+  fi
+  REHEARSAL_RESULT='passed' RESTORE_SECONDS=$((RESTORE_SECONDS + token_window))
+  info "This cluster could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
+}
+
 # Converts the output of "docker service inspect" to a stack file. It fails for services that use secrets or configs,
 # which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
 render_stack_file() {
@@ -1241,7 +1266,7 @@ export_stack_file() {
   local listing
   local -a services
   listing=$(docker_once service ls --quiet --filter "label=com.docker.stack.namespace=${STACK}") || return
-  [[ -n "${listing}" ]] || return
+  if [[ -z "${listing}" ]]; then return 1; fi
   mapfile -t services <<<"${listing}"
   docker_once service inspect "${services[@]}" | render_stack_file
 }
@@ -1265,7 +1290,7 @@ list_service_files() {
   printf '%s\n' "${config}"
   {
     jq -r '.[0].Config.Env[]?' <<<"${container}" | filter_tls_variables
-    [[ -z "${config}" ]] || list_configured_files "${config}"
+    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
   } | map_container_paths "${mounts}"
 }
 

@@ -64,257 +64,6 @@ apply() {
 
 # ---- functions
 
-# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
-# their names, because the clock may have been wrong.
-list_archives() {
-  local file
-  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
-    fi
-  done | sort -rn | cut -f 2-
-}
-
-# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
-hash_stream() {
-  openssl dgst -sha256 -r | cut -d ' ' -f 1
-}
-
-# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
-has_valid_trailer() {
-  local file="$1" expected actual
-  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
-  actual=$(head -c -32 -- "${file}" | hash_stream) || return
-  [[ "${actual}" == "${expected}" ]]
-}
-
-# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
-get_snapshot_facts() {
-  local file="$1" size token
-  size=$(stat -L -c %s -- "${file}") || return
-  # The cluster's join token starts with the fingerprint of its CA.
-  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
-  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
-  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
-    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
-      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
-}
-
-# Removes the oldest backups beyond a number, or beyond a percentage of their disk. The newest one and the newest
-# complete one always stay, and so does every file that these scripts did not name.
-prune_backups() {
-  local keep="$1" share="$2"
-  local directory="${BACKUP_FILE%/*}/" count=0 used=0
-  local files file disk_size size newest_complete
-  newest_complete=$(get_newest_complete_archive)
-  disk_size=$(df -k --output=size "${directory}" | tail -n 1)
-  files=$(
-    list_archives
-    find "${directory}" -maxdepth 1 -name '2???????T??????Z.db' | sort -r # from earlier releases
-  )
-  while IFS= read -r file; do
-    size=$(du -k -- "${file}" | cut -f 1)
-    count=$((count + 1)) used=$((used + size))
-    if is_one_of "${file}" "${BACKUP_FILE}" "${newest_complete}"; then continue; fi
-    if ((count > keep || used * 100 > disk_size * share)); then run rm -- "${file}"; fi
-  done <<<"${files}"
-  run rm -f -- "${directory}"2???????T??????Z.db.part # an earlier release was interrupted
-}
-
-get_newest_complete_archive() {
-  local files file
-  files=$(list_archives)
-  while IFS= read -r file; do
-    if tar -xOf "${file}" --occurrence manifest.json | jq -ne 'input.missing == ""' >/dev/null; then
-      printf '%s\n' "${file}"
-      return
-    fi
-  done <<<"${files}" 2>/dev/null
-}
-
-# Points etcdctl at this host's member. Without a leader, nobody can log in to it.
-require_live_etcd() {
-  export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
-  if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
-    die 75 "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
-      'run triage.sh; once the cluster is healthy, run this script again'
-  fi
-}
-
-# A backup briefly needs room for two copies of the database. It never takes the room that a recovery would need.
-require_backup_space() {
-  local directory="${DATA_DIR}/plan-recovery/snapshots"
-  local devices size available
-  if [[ -L "${directory}" && ! -d "${directory}" ]] \
-    || { findmnt --fstab --mountpoint "${directory}" && ! mountpoint "${directory}"; } >/dev/null 2>&1; then
-    die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
-  fi
-  directory=$(get_existing_parent "${directory}")
-  devices=$(stat -L -c %d -- . "${directory}" | sort -u | wc -l)
-  if ((devices == 1)); then
-    require_free_space etcd 5
-    return
-  fi
-  size=$(du -kL etcd/member/snap/db | cut -f 1)
-  available=$(df -k --output=avail "${directory}" | tail -n 1)
-  if ((available <= 2 * size)); then
-    die 78 "${directory} has ${available// /} KiB free, but $((2 * size)) KiB are needed" \
-      'free up space there, then run this script again'
-  fi
-}
-
-# What an interrupted backup has left may be all that fills the disk, so create_backup checks after removing it.
-require_room_for_backup() {
-  if [[ ! -d plan-recovery/snapshots/.partial ]]; then require_backup_space; fi
-}
-
-remove_partial_backup() {
-  if [[ -n "${STAGING_DIR}" ]]; then run rm -rf -- "${STAGING_DIR:?}"; fi
-}
-
-# Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
-# does not: an incomplete backup is better than none.
-create_backup() {
-  local trailer_check flushing
-  STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
-  EXIT_HOOKS+=(remove_partial_backup)
-  remove_partial_backup
-  require_backup_space
-  run mkdir -p -- "${STAGING_DIR}" "${SCRATCH}/contents"
-  collect_configuration "${SCRATCH}/contents" "$@"
-
-  # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
-  run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
-    --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
-  has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
-  trailer_check="$!"
-  write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
-  run_tar --create "${SCRATCH}/contents"
-  sync -- "${STAGING_DIR}/archive.tar" &
-  flushing="$!"
-  run_tar --compare "${SCRATCH}/contents" || reject_new_backup 'the archive differs from the files that were put in it'
-  wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
-  run rm -- "${STAGING_DIR}/snapshot.db"
-  wait "${flushing}" || reject_new_backup 'it could not be flushed to disk'
-
-  BACKUP_FILE=$(get_next_archive_path)
-  run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
-  run sync -- "${BACKUP_FILE%/*}"
-  record_backup "${SCRATCH}/contents/manifest.json"
-  remove_partial_backup
-  info "Saved: ${BACKUP_FILE}"
-}
-
-reject_new_backup() {
-  local problem="$1"
-  die 1 "the new backup failed verification and was discarded: ${problem}" \
-    'run this script again; if it fails again, check dmesg for disk errors and run triage.sh'
-}
-
-note_missing() {
-  local item="$1"
-  MISSING+="${MISSING:+; }${item}"
-}
-
-# Copies everything except the snapshot into a directory.
-collect_configuration() {
-  local directory="$1"
-  local size
-  run cp -RLp -- certificates generated.config.json "${directory}/"
-  collect_files "${directory}" "${@:2}"
-  collect_service_files "${directory}"
-  size=$(du -sk -- "${directory}" | cut -f 1)
-  if ((size > 8192)); then # see read_archive_head
-    die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
-      'remove the large files from before.files or certificates/'
-  fi
-}
-
-collect_files() {
-  local directory="$1"
-  local path target
-  for path in "${@:2}"; do
-    if [[ "${path}" == /* && -f "${path}" ]]; then
-      target=$(realpath --no-symlinks -- "${path}")
-      run install -D -m 600 -- "${path}" "${directory}/files${target}"
-    elif [[ -n "${path}" ]]; then
-      note_missing "${path}"
-    fi
-  done
-}
-
-# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
-filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
-
-# Prints the paths of the API's TLS files in a Control Plane configuration file.
-list_configured_files() {
-  local config="$1"
-  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
-}
-
-# Describes the snapshot and the files in a directory, in manifest.json there.
-write_manifest() {
-  local directory="$1" snapshot="$2"
-  local hashing created voters facts snapshot_ca own_ca checksums
-  created=$(date +%s)
-  hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
-  hashing="$!"
-  voters=$(get_voters)
-  facts=$(get_snapshot_facts "${snapshot}") || reject_new_backup 'etcdutl cannot read the snapshot'
-  wait "${hashing}"
-  snapshot_ca=$(jq -r .ca <<<"${facts}")
-  own_ca=$(get_ca_fingerprint "${directory}/certificates/ca.crt")
-  [[ "${snapshot_ca}" == "${own_ca}" ]] \
-    || reject_new_backup 'the snapshot and certificates/ belong to different clusters'
-
-  checksums=$(cd -- "${directory}" && find . -type f -printf '%P\0' | sort -z \
-    | xargs -0 sha256sum --zero | tr '\0' '\n')
-  checksums+=$'\n'"$(<"${SCRATCH}/snapshot.sha256")  snapshot.db"
-  jq -nR --arg cluster "${CLUSTER}" --arg host "${HOST}" --argjson created "${created}" --argjson facts "${facts}" \
-    --arg missing "${MISSING}" --arg voters "${voters}" \
-    '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
-      + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
-    <<<"${checksums}" >"${directory}/manifest.json"
-  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
-}
-
-# Creates the staged archive from a directory and the staged snapshot, or compares it with them.
-run_tar() {
-  local operation="$1" directory="$2"
-  local listing
-  local -a names
-  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
-  mapfile -t names <<<"${listing}"
-  # The ustar format cannot hold a file of 8 GiB.
-  run tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${STAGING_DIR}/archive.tar" \
-    -C "${directory}" manifest.json manifest.sha256 "${names[@]}" -C "${STAGING_DIR}" snapshot.db
-}
-
-get_next_archive_path() {
-  local newest timestamp sequence=1
-  newest=$(list_archives | sed -n 1p)
-  if [[ "${newest}" =~ ([0-9]+)\.tar$ ]]; then sequence=$((BASH_REMATCH[1] + 1)); fi
-  timestamp=$(date -u +%Y%m%dT%H%M%SZ)
-  printf '%s\n' "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-${timestamp}-${sequence}.tar"
-}
-
-# watch.sh reads this record.
-record_backup() {
-  local manifest="$1"
-  local record
-  record=$(jq -r --arg file "${BACKUP_FILE}" '"time \(.created)", "file \($file)", "revision \(.revision)",
-    "complete \(if .missing == "" then "yes" else "no" end)"' "${manifest}")
-  run write_file plan-recovery/backup <<<"${record}"
-}
-
-require_complete_backup() {
-  local missing="$1"
-  if [[ -n "${missing}" ]]; then
-    die 1 "${BACKUP_FILE} is incomplete. Missing: ${missing}" \
-      "supply what is missing or correct the inventory, then run: bash before/snapshot-on-${HOST}.sh --apply"
-  fi
-}
-
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
   require_this_machine
@@ -648,6 +397,257 @@ require_etcd_tools() {
   done
 }
 
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local file
+  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
+hash_stream() {
+  openssl dgst -sha256 -r | cut -d ' ' -f 1
+}
+
+# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+has_valid_trailer() {
+  local file="$1" expected actual
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
+  actual=$(head -c -32 -- "${file}" | hash_stream) || return
+  [[ "${actual}" == "${expected}" ]]
+}
+
+# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
+get_snapshot_facts() {
+  local file="$1" size token
+  size=$(stat -L -c %s -- "${file}") || return
+  # The cluster's join token starts with the fingerprint of its CA.
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
+  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
+  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
+    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
+      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
+}
+
+# Points etcdctl at this host's member. Without a leader, nobody can log in to it.
+require_live_etcd() {
+  export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
+  if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
+    die 75 "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
+      'run triage.sh; once the cluster is healthy, run this script again'
+  fi
+}
+
+# A backup briefly needs room for two copies of the database. It never takes the room that a recovery would need.
+require_backup_space() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots"
+  local devices size available
+  if [[ -L "${directory}" && ! -d "${directory}" ]] \
+    || { findmnt --fstab --mountpoint "${directory}" && ! mountpoint "${directory}"; } >/dev/null 2>&1; then
+    die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
+  fi
+  directory=$(get_existing_parent "${directory}")
+  devices=$(stat -L -c %d -- . "${directory}" | sort -u | wc -l)
+  if ((devices == 1)); then
+    require_free_space etcd 5
+    return
+  fi
+  size=$(du -kL etcd/member/snap/db | cut -f 1)
+  available=$(df -k --output=avail "${directory}" | tail -n 1)
+  if ((available <= 2 * size)); then
+    die 78 "${directory} has ${available// /} KiB free, but $((2 * size)) KiB are needed" \
+      'free up space there, then run this script again'
+  fi
+}
+
+# What an interrupted backup has left may be all that fills the disk, so create_backup checks after removing it.
+require_room_for_backup() {
+  if [[ ! -d plan-recovery/snapshots/.partial ]]; then require_backup_space; fi
+}
+
+remove_partial_backup() {
+  if [[ -n "${STAGING_DIR}" ]]; then run rm -rf -- "${STAGING_DIR:?}"; fi
+}
+
+# Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
+# does not: an incomplete backup is better than none.
+create_backup() {
+  local trailer_check flushing
+  STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
+  EXIT_HOOKS+=(remove_partial_backup)
+  remove_partial_backup
+  require_backup_space
+  run mkdir -p -- "${STAGING_DIR}" "${SCRATCH}/contents"
+  collect_configuration "${SCRATCH}/contents" "$@"
+
+  # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
+  run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
+    --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
+  has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
+  trailer_check="$!"
+  write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
+  run_tar --create "${SCRATCH}/contents"
+  sync -- "${STAGING_DIR}/archive.tar" &
+  flushing="$!"
+  run_tar --compare "${SCRATCH}/contents" || reject_new_backup 'the archive differs from the files that were put in it'
+  wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
+  run rm -- "${STAGING_DIR}/snapshot.db"
+  wait "${flushing}" || reject_new_backup 'it could not be flushed to disk'
+
+  BACKUP_FILE=$(get_next_archive_path)
+  run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
+  run sync -- "${BACKUP_FILE%/*}"
+  record_backup "${SCRATCH}/contents/manifest.json"
+  remove_partial_backup
+  info "Saved: ${BACKUP_FILE}"
+}
+
+reject_new_backup() {
+  local problem="$1"
+  die 1 "the new backup failed verification and was discarded: ${problem}" \
+    'run this script again; if it fails again, check dmesg for disk errors and run triage.sh'
+}
+
+note_missing() {
+  local item="$1"
+  MISSING+="${MISSING:+; }${item}"
+}
+
+# Copies everything except the snapshot into a directory.
+collect_configuration() {
+  local directory="$1"
+  local size
+  run cp -RLp -- certificates generated.config.json "${directory}/"
+  collect_files "${directory}" "${@:2}"
+  collect_service_files "${directory}"
+  size=$(du -sk -- "${directory}" | cut -f 1)
+  if ((size > 8192)); then # see read_archive_head
+    die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
+      'remove the large files from before.files or certificates/'
+  fi
+}
+
+collect_files() {
+  local directory="$1"
+  local path target
+  for path in "${@:2}"; do
+    if [[ "${path}" == /* && -f "${path}" ]]; then
+      target=$(realpath --no-symlinks -- "${path}")
+      run install -D -m 600 -- "${path}" "${directory}/files${target}"
+    elif [[ -n "${path}" ]]; then
+      note_missing "${path}"
+    fi
+  done
+}
+
+# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
+filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
+
+# Prints the paths of the API's TLS files in a Control Plane configuration file.
+list_configured_files() {
+  local config="$1"
+  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
+}
+
+# Describes the snapshot and the files in a directory, in manifest.json there.
+write_manifest() {
+  local directory="$1" snapshot="$2"
+  local hashing created voters facts snapshot_ca own_ca checksums
+  created=$(date +%s)
+  hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
+  hashing="$!"
+  voters=$(get_voters)
+  facts=$(get_snapshot_facts "${snapshot}") || reject_new_backup 'etcdutl cannot read the snapshot'
+  wait "${hashing}"
+  snapshot_ca=$(jq -r .ca <<<"${facts}")
+  own_ca=$(get_ca_fingerprint "${directory}/certificates/ca.crt")
+  [[ "${snapshot_ca}" == "${own_ca}" ]] \
+    || reject_new_backup 'the snapshot and certificates/ belong to different clusters'
+
+  checksums=$(cd -- "${directory}" && find . -type f -printf '%P\0' | sort -z \
+    | xargs -0 sha256sum --zero | tr '\0' '\n')
+  checksums+=$'\n'"$(<"${SCRATCH}/snapshot.sha256")  snapshot.db"
+  jq -nR --arg cluster "${CLUSTER}" --arg host "${HOST}" --argjson created "${created}" --argjson facts "${facts}" \
+    --arg missing "${MISSING}" --arg voters "${voters}" \
+    '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
+      + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
+    <<<"${checksums}" >"${directory}/manifest.json"
+  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
+}
+
+# Creates the staged archive from a directory and the staged snapshot, or compares it with them.
+run_tar() {
+  local operation="$1" directory="$2"
+  local listing
+  local -a names
+  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
+  mapfile -t names <<<"${listing}"
+  # The ustar format cannot hold a file of 8 GiB.
+  run tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${STAGING_DIR}/archive.tar" \
+    -C "${directory}" manifest.json manifest.sha256 "${names[@]}" -C "${STAGING_DIR}" snapshot.db
+}
+
+get_next_archive_path() {
+  local newest timestamp sequence=1
+  newest=$(list_archives | sed -n 1p)
+  if [[ "${newest}" =~ ([0-9]+)\.tar$ ]]; then sequence=$((BASH_REMATCH[1] + 1)); fi
+  timestamp=$(date -u +%Y%m%dT%H%M%SZ)
+  printf '%s\n' "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-${timestamp}-${sequence}.tar"
+}
+
+# watch.sh reads this record.
+record_backup() {
+  local manifest="$1"
+  local record
+  record=$(jq -r --arg file "${BACKUP_FILE}" '"time \(.created)", "file \($file)", "revision \(.revision)",
+    "complete \(if .missing == "" then "yes" else "no" end)"' "${manifest}")
+  run write_file plan-recovery/backup <<<"${record}"
+}
+
+require_complete_backup() {
+  local missing="$1"
+  if [[ -n "${missing}" ]]; then
+    die 1 "${BACKUP_FILE} is incomplete. Missing: ${missing}" \
+      "supply what is missing or correct the inventory, then run: bash before/snapshot-on-${HOST}.sh --apply"
+  fi
+}
+
+# Removes the oldest backups beyond a number, or beyond a percentage of their disk. The newest one and the newest
+# complete one always stay, and so does every file that these scripts did not name.
+prune_backups() {
+  local keep="$1" share="$2"
+  local directory="${BACKUP_FILE%/*}/" count=0 used=0
+  local files file disk_size size newest_complete
+  newest_complete=$(get_newest_complete_archive)
+  disk_size=$(df -k --output=size "${directory}" | tail -n 1)
+  files=$(
+    list_archives
+    find "${directory}" -maxdepth 1 -name '2???????T??????Z.db' | sort -r # from earlier releases
+  )
+  while IFS= read -r file; do
+    size=$(du -k -- "${file}" | cut -f 1)
+    count=$((count + 1)) used=$((used + size))
+    if is_one_of "${file}" "${BACKUP_FILE}" "${newest_complete}"; then continue; fi
+    if ((count > keep || used * 100 > disk_size * share)); then run rm -- "${file}"; fi
+  done <<<"${files}"
+  run rm -f -- "${directory}"2???????T??????Z.db.part # an earlier release was interrupted
+}
+
+get_newest_complete_archive() {
+  local files file
+  files=$(list_archives)
+  while IFS= read -r file; do
+    if tar -xOf "${file}" --occurrence manifest.json | jq -ne 'input.missing == ""' >/dev/null; then
+      printf '%s\n' "${file}"
+      return
+    fi
+  done <<<"${files}" 2>/dev/null
+}
+
 # Converts the output of "docker service inspect" to a stack file. It fails for services that use secrets or configs,
 # which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
 render_stack_file() {
@@ -684,7 +684,7 @@ export_stack_file() {
   local listing
   local -a services
   listing=$(docker_once service ls --quiet --filter "label=com.docker.stack.namespace=${STACK}") || return
-  [[ -n "${listing}" ]] || return
+  if [[ -z "${listing}" ]]; then return 1; fi
   mapfile -t services <<<"${listing}"
   docker_once service inspect "${services[@]}" | render_stack_file
 }
@@ -708,7 +708,7 @@ list_service_files() {
   printf '%s\n' "${config}"
   {
     jq -r '.[0].Config.Env[]?' <<<"${container}" | filter_tls_variables
-    [[ -z "${config}" ]] || list_configured_files "${config}"
+    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
   } | map_container_paths "${mounts}"
 }
 

@@ -199,7 +199,7 @@ check_quorum() {
 }
 
 check_membership() {
-  ((${#VOTERS[@]} > 0)) || return 0 # check_quorum has reported it
+  if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has reported it
   add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
   if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
     add_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
@@ -209,7 +209,7 @@ check_membership() {
 # With an alarm, etcd keeps its leader but rejects writes.
 check_storage() {
   local response alarm_help='Whether etcd has raised an alarm.' size quota percent
-  [[ -n "${HEALTHY_URL}" ]] || return 0 # check_quorum has reported it
+  if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has reported it
   response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
   if [[ "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then
     add_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"
@@ -243,7 +243,7 @@ enter_own_data_dir() {
   local row host data_dir config
   for row in "${ENDPOINTS[@]}"; do
     read -r host _ _ _ _ _ _ data_dir <<<"${row}"
-    [[ -r "${data_dir}/generated.config.json" ]] || continue
+    if [[ ! -r "${data_dir}/generated.config.json" ]]; then continue; fi
     read -rd '' config <"${data_dir}/generated.config.json"
     if [[ "${config}" == *"\"host-${host}\""* ]] && cd -- "${data_dir}"; then
       HOST="${host}"
@@ -295,7 +295,7 @@ check_etcd_certificates() {
 # Prints a field of a status file that a backup or a rehearsal has written.
 get_status_field() {
   local file="plan-recovery/$1" field="$2" key value
-  [[ -r "${file}" ]] || return
+  if [[ ! -r "${file}" ]]; then return 1; fi
   while read -r key value; do
     if [[ "${key}" == "${field}" ]]; then
       printf '%s\n' "${value}"
@@ -351,7 +351,7 @@ check_rehearsal() {
   local timestamp result
   timestamp=$(get_status_field rehearsal time)
   check_age rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
-  [[ -n "${timestamp}" ]] || return 0
+  if [[ -z "${timestamp}" ]]; then return 0; fi
   result=$(get_status_field rehearsal result)
   add_flag rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'
   if [[ "${result}" == 'passed' ]]; then
@@ -365,7 +365,7 @@ check_rehearsal() {
 check_node_pins() {
   local stack_file="$1" pins nodes swarm_info id fix='correct it'
   local -a stale=()
-  [[ -f "${stack_file}" ]] || return 0 # usually only one manager has it
+  if [[ ! -f "${stack_file}" ]]; then return 0; fi # usually only one manager has it
   stack_file=$(realpath -s -- "${stack_file}")
   pins=$(sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | grep -oE 'node\.id *== *[[:alnum:]-]+' | sed 's/.*[= ]//' | sort -u)
   if ! nodes=$(timeout -k 1 3 'docker' node ls --quiet 2>/dev/null); then

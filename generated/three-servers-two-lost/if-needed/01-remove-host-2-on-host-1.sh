@@ -14,6 +14,7 @@
 #   --apply   make the changes
 #   --also HOST,HOST   other hosts that are permanently lost
 #   --accept-divergence DB,DB   continue although the surviving nodes of these databases may hold different rows
+#   --delete-database DB,DB   delete these databases if none of their nodes has survived
 #   --release DB,DB   update these databases although an operation is stuck or a node has no primary
 #   --connect-as USER   the database user for supporting services that have none
 #   --incident N   act only on recovery number N
@@ -66,6 +67,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--also']='HOST,HOST'
   ['--accept-divergence']='DB,DB'
+  ['--delete-database']='DB,DB'
   ['--release']='DB,DB'
   ['--connect-as']='USER'
 )
@@ -84,6 +86,9 @@ preflight() {
 apply() {
   local database title
   step "5.1 Save the database specs, without secrets, in ${RUN_DIR}/specs" save_database_specs
+  for database in "${DELETIONS[@]}"; do
+    step "5.2 Delete database ${database}, which has no node left" delete_database "${database}"
+  done
   for database in "${REMOVALS[@]}"; do
     title=$(describe_removal "${database}")
     step "5.2 ${title}" remove_database_hosts "${database}"
@@ -162,527 +167,6 @@ write_file() {
   sync -- "${path}.new"
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
-}
-
-# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
-get_databases() {
-  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
-}
-
-list_databases() { get_databases | jq -r '.[].id'; }
-
-get_database() {
-  local database="$1"
-  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
-}
-
-# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
-# They include private keys.
-get_database_resources() {
-  local database="$1"
-  get_stored_value "/resource_state/${database}" \
-    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
-}
-
-# Prints the database's instances that belong on this host but have no data directory here.
-list_lost_instances() {
-  local database="$1"
-  local instance directory
-  get_database_resources "${database}" \
-    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
-      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
-    | while read -r instance directory; do
-      [[ -d "${directory}" ]] || echo "${instance}"
-    done
-}
-
-# Prints what earlier scripts recorded about a database, or an empty record:
-#   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
-#   voters   the etcd members at the last update, which are the only ones in patroni.yaml
-# The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
-get_removal_record() {
-  local database="$1" database_file="$2"
-  etcdctl get --print-value-only "plan-recovery/removed/${database}" \
-    | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
-      | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
-}
-
-# Stores the record that is on standard input.
-put_removal_record() {
-  local database="$1"
-  run etcdctl put "plan-recovery/removed/${database}"
-}
-
-# Prints the directory in memory where load_databases keeps a database's files.
-get_database_directory() {
-  local database="$1"
-  echo "${SCRATCH}/databases/${database}"
-}
-
-# Sets DATABASES to all ids, and writes these files to each database's directory:
-#   database.json   the API's response
-#   request.json    an update request that changes nothing
-#   record.json     the removal record
-load_databases() {
-  local ids database directory
-  ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  mapfile -t DATABASES < <(printf '%s' "${ids}")
-  api_get /v1/hosts >"${SCRATCH}/hosts.json" \
-    || die 75 "could not list the hosts at ${RECOVERY_API}" 'run this script again'
-  for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
-    mkdir -p -- "${directory}"
-    get_database "${database}" >"${directory}/database.json" \
-      || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
-    get_stored_value "/database_specs/${database}" \
-      | build_update_request "${directory}/database.json" >"${directory}/request.json" \
-      || die_unreadable "${database}"
-    get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
-      || die_unreadable "${database}"
-  done
-}
-
-die_unreadable() {
-  local database="$1"
-  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
-}
-
-# Turns the API's response into an update request. GET omits secrets and rounds 8589934592 bytes to 8.6GB,
-# which POST would reject or treat as a change, so both are taken from the stored spec on standard input.
-build_update_request() {
-  local database_file="$1"
-  jq -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}" '
-    def complete($stored):
-      if type == "object" and ($stored | type) == "object" then
-        ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .
-        | with_entries(.key as $key | .value |= complete($stored[$key]))
-      elif type == "array" and ($stored | type) == "array" then
-        [range(length) as $i | .[$i] | complete($stored[$i])]
-      elif type == "string" and ($stored | type) == "number" and endswith("B") then $stored | tostring
-      else . end;
-
-    input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
-    # These fields only apply when a node or a service is created.
-    | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
-    # Control Plane 0.7 created services without this field. Later versions require it.
-    | (.spec.services[]? | select(.connect_as == "").connect_as) = $user'
-}
-
-# An update would wait forever for a host that is down, and would be rejected if a service has no user.
-require_valid_update() {
-  local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
-  local directory down users
-  directory=$(get_database_directory "${database}")
-  down=$(jq -nr --arg removed "${removed_hosts}" '
-    input as $request | input as $database | input as {$hosts}
-    | [($request.spec | .nodes, .services | .[]?.host_ids[]),
-      ($database | .instances, .service_instances | .[]?.host_id)]
-    | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
-    | unique | join(",")' "${request_file}" "${directory}/database.json" "${SCRATCH}/hosts.json")
-  if [[ -n "${down}" ]]; then
-    die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
-      "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
-  fi
-  if jq -e 'any(.spec.services[]?; .connect_as == "")' "${request_file}" >/dev/null; then
-    users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}")
-    die 78 "database ${database} has a service without a database user" "add --connect-as USER: ${users}"
-  fi
-}
-
-# An update can outlast the script, so its task is noted on disk and the next run waits for the same one.
-update_database() {
-  local database="$1" query="$2" request_file="$3"
-  local note_file="${RUN_DIR}/update-${database}" operation="${SELF##*/} ${query}" task='' noted_operation=''
-  if is_listed "${database}" "${OPTIONS[--release]:-}"; then
-    release_database "${database}"
-  elif [[ -s "${note_file}" ]]; then
-    read -r task noted_operation <"${note_file}"
-  fi
-  if [[ "${noted_operation}" != "${operation}" ]]; then
-    task=$(run_api_task POST "/v1/databases/${database}?${query}" "${request_file}")
-    run write_file "${note_file}" <<<"${task} ${operation}"
-  fi
-  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}"
-  run rm -- "${note_file}"
-  require_completed_task "the update of ${database}"
-}
-
-# An update that finished between two runs leaves its note, which would make a later one look finished too.
-forget_finished_updates() {
-  local note_file
-  for note_file in "${RUN_DIR}"/update-*; do
-    if grep -qsF " ${SELF##*/} " "${note_file}"; then run rm -- "${note_file}"; fi
-  done
-}
-
-# No API call cancels an operation that waits for a lost host, but a failed database accepts a new one.
-release_database() {
-  local database="$1"
-  local entry root
-  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
-  root=$(get_key_root)
-  run etcdctl put "${root}/databases/${database}" <<<"${entry}"
-}
-
-# Sends a request, and prints the id of the task that it starts, if any.
-run_api_task() {
-  local method="$1" path="$2" request_file="${3:-/dev/null}"
-  local response_file="${SCRATCH}/task-response" status
-  debug "run: ${method} ${RECOVERY_API}${path}"
-  : >"${response_file}"
-  # The Control Plane validates a spec on every host before it responds, which can take five minutes.
-  status=$(api_request 330 -X "${method}" \
-    -o "${response_file}" -w '%{http_code}' -H 'Content-Type: application/json' \
-    --data-binary "@${request_file}" "${RECOVERY_API}${path}") || status='none'
-  case "${method} ${status}" in
-    *' 200') ;;
-    'DELETE 404') return 0 ;;
-    *' none') die 75 "no response to ${method} ${path}" 'run this script again' ;;
-    *' 409')
-      die 75 "${method} ${path} conflicts with an operation in progress: $(<"${response_file}")" \
-        'run this script again when it has finished. If it is waiting for a lost host, add --release DATABASE'
-      ;;
-    *) die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" 'fix the cause, then run this script again' ;;
-  esac
-  jq -r '.task.task_id // empty' "${response_file}"
-}
-
-wait_for_task() {
-  local subject="$1" path="$2"
-  if ! poll_until "${DEADLINE_TASK}" "${subject}" finished probe_task "${path}" "${SCRATCH}/task.json"; then
-    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
-      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, add --release DATABASE"
-  fi
-}
-
-# Checks the task that wait_for_task saw finish. Most errors only show up there.
-require_completed_task() {
-  local subject="$1"
-  local failure
-  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
-  if [[ -n "${failure}" ]]; then
-    die 1 "${subject} failed: ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
-  fi
-}
-
-# Prints finished, the status of an unfinished task, or unknown, and saves the task to a file.
-probe_task() {
-  local path="$1" task_file="$2"
-  api_get "${path}" >"${task_file}" \
-    && jq -nr 'input.status | if IN("completed", "failed", "canceled") then "finished" else . end' "${task_file}" \
-    || echo unknown
-}
-
-# Prints SQL that returns a node's position in each provider's WAL, as {PROVIDER: {lsn, committed_at}}.
-# spock.progress is written at most once a second, so the replication origin can be ahead of it.
-get_progress_query() {
-  echo "SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
-      'lsn', greatest(p.remote_lsn, o.remote_lsn) - '0/0', 'committed_at', p.remote_commit_ts))
-    FROM spock.subscription s
-    JOIN spock.node n ON n.node_id = s.sub_origin
-    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
-    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name"
-}
-
-# A single timeout must not lead to the advice to accept divergence.
-query_with_retry() {
-  local result
-  result=$(query_instance "$@" 2>/dev/null) || result=$(query_instance "$@") || return
-  printf '%s\n' "${result}"
-}
-
-# Prints {node, progress} for each given node. The progress is null if the node could not be queried.
-get_survivor_progress() {
-  local database="$1" database_file="$2" nodes=("${@:3}")
-  local sql name node primary progress
-  sql=$(get_progress_query)
-  name=$(jq -r .spec.database_name "${database_file}")
-  for node in "${nodes[@]}"; do
-    primary=$(jq -r --arg node "${node}" \
-      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
-    if [[ -z "${primary}" ]]; then
-      progress='null'
-    elif ! progress=$(query_with_retry "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
-      warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
-      progress='null'
-    fi
-    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
-  done
-}
-
-# Reads the output of get_survivor_progress, and prints:
-#   source_node   a survivor that has everything the others received from the lost nodes, or null
-#   findings      a sentence for each lost node on which the survivors differ or could not be compared
-compare_progress() {
-  local lost_nodes="$1"
-  jq -sc --arg lost "${lost_nodes}" '
-    def names: map(.node) | join(", ");
-    def compare($lost):
-      map({node} + .progress[$lost]) | (map(.lsn) | max) as $highest
-      | map(select(.lsn == null)) as $unknown
-      | map(select(.lsn == $highest)) as $complete
-      | if $unknown != [] then
-          {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
-        elif $complete != . then
-          (. - $complete) as $behind
-          | {incomplete: $behind, finding: (
-            "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
-            + ($behind | map("\(.node) is \($highest - .lsn) bytes of WAL behind (last commit \(.committed_at))")
-              | join("; ")))}
-        else empty end;
-
-    [compare($lost / "," | .[])] as $results
-    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}'
-}
-
-# Prints ready if every node in the request has a primary on one of the request's hosts.
-probe_primaries() {
-  local database="$1" request_file="$2"
-  get_database "${database}" | jq -nr --slurpfile request "${request_file}" '
-    [input.instances[]? | select(.postgres.role == "primary")] as $primaries
-    | [$request[0].spec.nodes[] | . as {$name, $host_ids}
-      | select(any($primaries[]; .node_name == $name and IN(.host_id; $host_ids[])) | not).name]
-    | if . == [] then "ready" else "no primary on \(join(", "))" end' 2>/dev/null || echo unknown
-}
-
-# Compares the nodes that remain in removal.json, and writes the result of compare_progress to comparison.json.
-compare_survivors() {
-  local database="$1"
-  local directory lost_nodes
-  local -a survivors
-  directory=$(get_database_directory "${database}")
-  get_database "${database}" >"${directory}/status.json"
-  mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
-  lost_nodes=$(get_dropped_nodes "${directory}")
-
-  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)) || is_without_spock "${directory}/status.json"; then
-    jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: []}'
-  else
-    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" | compare_progress "${lost_nodes}"
-  fi >"${directory}/comparison.json"
-}
-
-# Succeeds if a healthy instance reports no Spock, which is optional since Control Plane 1.0.
-is_without_spock() {
-  local database_file="$1"
-  jq -e '[.instances[]?] | any(.postgres.version and (.error // "") == "") and all(.spock.version == null)' \
-    "${database_file}" >/dev/null
-}
-
-# Reports every difference between survivors, and exits unless the operator has accepted all of them.
-require_equal_survivors() {
-  local databases=("$@")
-  local database directory findings finding unconfirmed='' affected=''
-  for database in "${databases[@]}"; do
-    directory=$(get_database_directory "${database}")
-    compare_survivors "${database}"
-    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
-    [[ -n "${findings}" ]] || continue
-    while read -r finding; do
-      warn "database ${database}: ${finding}"
-    done <<<"${findings}"
-    affected+="${affected:+,}${database}"
-    is_listed "${database}" "${OPTIONS['--accept-divergence']:-}" || unconfirmed+="${unconfirmed:+, }${database}"
-  done
-  if [[ -n "${unconfirmed}" ]]; then
-    die 78 "the surviving nodes of ${unconfirmed} may hold different rows, and replication will not repair that" \
-      "bring the lost disk back if you can. Otherwise add --accept-divergence ${affected}, and afterwards copy the \
-missing rows from the most complete node with pgEdge ACE (table-diff, then table-repair)"
-  fi
-}
-
-# The API also removes a host that is running, so this is checked here.
-require_host_down() {
-  local host="$1" address="$2" ports=("${@:3}")
-  local state
-  state=$(probe_api "${API_URL_OF["${host}"]}")
-  if [[ "${state}" == 'serving' ]]; then
-    die 78 "${host} is running and serves a cluster" \
-      'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
-  fi
-  # An uninitialized Control Plane at this address is the replacement machine.
-  if [[ "${state}" != 'uninitialized' ]] \
-    && ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" \
-      closed probe_ports "${address}" "${ports[@]}"; then
-    die 75 "${host} is still listening on ${LAST_STATE}" \
-      'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
-  fi
-  # A host stays healthy in the API for 30 s after it stops.
-  wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" 'down|absent' probe_host_entry "${host}"
-}
-
-exit_if_removed() {
-  local host="$1"
-  local state members
-  state=$(probe_host_entry "${host}")
-  members=$(get_members_of "${host}")
-  if [[ "${state}" == 'absent' && -z "${members}" ]]; then exit_already_done; fi
-}
-
-# Prints closed, or the endpoints that accept connections.
-probe_ports() {
-  local address="$1" ports=("${@:2}")
-  local listening
-  listening=$(get_listening 3 "${ports[@]/#/${address}:}")
-  echo "${listening:-closed}"
-}
-
-# Prints up, down, absent or unknown.
-probe_host_entry() {
-  local host="$1"
-  api_get /v1/hosts | jq -nr --arg host "${host}" '
-    input.hosts | map(select(.id == $host).status.state)
-    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' 2>/dev/null \
-    || echo unknown
-}
-
-# Sets REMOVALS to the databases that have anything on the given hosts, and checks all of their updates
-# before the first one is sent. A named host that is up stays in its databases.
-plan_removals() {
-  local named_hosts="$1"
-  local database directory hosts lost
-  REMOVALS=()
-  for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
-    hosts=$(jq -nr --arg named "${named_hosts}" '
-      ($named / "," - [input.hosts[] | select(.status.state | IN("unreachable", "unknown") | not).id]) as $gone
-      | [input | (.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
-      | map(select(IN($gone[]))) | unique | join(",")' "${SCRATCH}/hosts.json" "${directory}/database.json")
-    [[ -n "${hosts}" ]] || continue
-    # If this host is a new machine, its own missing instances would make the update fail.
-    lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
-    [[ -z "${lost}" ]] || require_all_instances_lost "${database}" "${lost}"
-    plan_removal "${database}" "${hosts}${lost:+,${HOST}}" 'add --also'
-    REMOVALS+=("${database}")
-  done
-  require_equal_survivors "${REMOVALS[@]}"
-}
-
-# A host can only leave a database as a whole, which must not cost it an instance that still has its data.
-require_all_instances_lost() {
-  local database="$1" lost="$2"
-  local directory intact
-  directory=$(get_database_directory "${database}")
-  intact=$(jq -r --arg host "${HOST}" --arg lost "${lost}" \
-    '[.instances[]? | select(.host_id == $host).id] - $lost / "\n" | join(", ")' "${directory}/database.json")
-  if [[ -n "${intact}" ]]; then
-    die 78 "the data of ${lost} is missing on ${HOST}, but that of ${intact} is not" \
-      'mount the missing disk, then run this script again'
-  fi
-}
-
-# Writes removal.json, the request that takes the hosts out of a database. They must all leave in one
-# update, because an update for one would wait forever for the others.
-plan_removal() {
-  local database="$1" hosts="$2" fix_for_lost_host="$3"
-  local directory state
-  directory=$(get_database_directory "${database}")
-  if ! jq -e 'any(.hosts[]; has("etcd_mode"))' "${SCRATCH}/hosts.json" >/dev/null; then
-    die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
-      'upgrade the Control Plane first'
-  fi
-  echo "${hosts}" >"${directory}/removed-hosts"
-  build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/removal.json"
-  if jq -e '.spec.nodes == []' "${directory}/removal.json" >/dev/null; then
-    die 78 "database ${database} is only on hosts that are gone (${hosts})" \
-      'bring one of them back, or restore a database backup on another host'
-  fi
-  require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
-
-  # Promoting a replica takes about a minute, and an update fails until then. A failed database may never
-  # get a primary, so its update is attempted regardless.
-  state=$(jq -r .state "${directory}/database.json")
-  if [[ "${state}" =~ ^(available|degraded)$ ]] && ! is_listed "${database}" "${OPTIONS[--release]:-}"; then
-    wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
-      probe_primaries "${database}" "${directory}/removal.json"
-  fi
-}
-
-# Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
-build_removal_request() {
-  local hosts="$1"
-  jq -c --arg hosts "${hosts}" '
-    (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts / "," | select(.host_ids != []))
-    | [.spec.nodes[].name] as $nodes
-    | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))'
-}
-
-# Prints the removal record with an entry for each host that is leaving. After a failed update the spec no
-# longer lists them, so a retry keeps the first entries.
-build_removal_record() {
-  local directory="$1"
-  local hosts voters
-  hosts=$(<"${directory}/removed-hosts")
-  voters=$(get_voters)
-  jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
-    input as {$spec} | input as {$source_node} | input | .voters = $voters / "\n"
-    | reduce ($spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))) as $host (.;
-      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node})' \
-    "${directory}/request.json" "${directory}/comparison.json" "${directory}/record.json"
-}
-
-# Saves every database's spec, without secrets, as it was before the first removal.
-save_database_specs() {
-  local database directory
-  [[ ! -e "${RUN_DIR}/specs" ]] || return 0
-  run mkdir -p -- "${RUN_DIR}/specs.new"
-  for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
-    run cp -- "${directory}/database.json" "${RUN_DIR}/specs.new/${database}"
-  done
-  run mv -T -- "${RUN_DIR}/specs.new" "${RUN_DIR}/specs"
-}
-
-# Prints the nodes that have no host left in removal.json, separated by commas.
-get_dropped_nodes() {
-  local directory="$1"
-  jq -sr 'map([.spec.nodes[].name]) | .[0] - .[1] | join(",")' "${directory}/request.json" "${directory}/removal.json"
-}
-
-describe_removal() {
-  local database="$1"
-  local directory hosts nodes
-  directory=$(get_database_directory "${database}")
-  hosts=$(<"${directory}/removed-hosts")
-  nodes=$(get_dropped_nodes "${directory}")
-  echo "Remove ${hosts//,/, } from database ${database}${nodes:+, dropping ${nodes//,/, }}"
-}
-
-remove_database_hosts() {
-  local database="$1"
-  local directory hosts findings record
-  directory=$(get_database_directory "${database}")
-  hosts=$(<"${directory}/removed-hosts")
-  findings=$(jq -r '.findings[]' "${directory}/comparison.json")
-  [[ -z "${findings}" ]] || add_repair_note "${database}" "${findings}"
-  record=$(build_removal_record "${directory}")
-  put_removal_record "${database}" <<<"${record}"
-  update_database "${database}" "remove_host=${hosts//,/'&remove_host='}" "${directory}/removal.json"
-}
-
-# Verification repeats the note until the operator deletes its file.
-add_repair_note() {
-  local database="$1" note="$2"
-  run mkdir -p -- plan-recovery/repairs
-  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
-}
-
-# Also removes the etcd member that a failed join left behind.
-remove_host_entry() {
-  local host="$1"
-  local member_ids member_id state task=''
-  forget_finished_updates
-  state=$(probe_host_entry "${host}")
-  [[ "${state}" == 'absent' ]] || task=$(run_api_task DELETE "/v1/hosts/${host}")
-  if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
-    wait_for_task "the removal of ${host}" "/v1/hosts/${host}/tasks/${task}"
-    require_completed_task "the removal of ${host}"
-  fi
-  wait_for "${DEADLINE_TASK}" "${host} to leave the host list" absent probe_host_entry "${host}"
-  member_ids=$(get_members_of "${host}" | awk '{ print $1 }')
-  for member_id in ${member_ids}; do
-    run etcdctl member remove "${member_id}"
-  done
 }
 
 etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
@@ -1026,6 +510,607 @@ require_commands() {
   for name in "$@"; do
     if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
   done
+}
+
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
+get_databases() {
+  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
+}
+
+list_databases() { get_databases | jq -r '.[].id'; }
+
+get_database() {
+  local database="$1"
+  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
+}
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_stored_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints the database's instances that belong on this host but have no data directory here.
+list_lost_instances() {
+  local database="$1"
+  local instance directory
+  get_database_resources "${database}" \
+    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
+      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
+    | while read -r instance directory; do
+      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
+    done
+}
+
+# Prints what earlier scripts recorded about a database, or an empty record:
+#   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
+#   voters   the etcd members at the last update, which are the only ones in patroni.yaml
+#   deleted  the complete spec of a database that had no node left, from the moment its deletion began
+# The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
+get_removal_record() {
+  local database="$1" database_file="$2"
+  etcdctl get --print-value-only "plan-recovery/removed/${database}" \
+    | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
+      | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
+}
+
+# Stores the record that is on standard input.
+put_removal_record() {
+  local database="$1"
+  run etcdctl put "plan-recovery/removed/${database}"
+}
+
+# Prints the directory in memory where load_databases keeps a database's files.
+get_database_directory() {
+  local database="$1"
+  echo "${SCRATCH}/databases/${database}"
+}
+
+# Sets DATABASES to all ids, and writes these files to each database's directory:
+#   database.json   the API's response
+#   request.json    an update request that changes nothing
+#   record.json     the removal record
+load_databases() {
+  local ids database directory
+  ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  mapfile -t DATABASES < <(printf '%s' "${ids}")
+  api_get /v1/hosts >"${SCRATCH}/hosts.json" \
+    || die 75 "could not list the hosts at ${RECOVERY_API}" 'run this script again'
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    mkdir -p -- "${directory}"
+    get_database "${database}" >"${directory}/database.json" \
+      || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
+    get_stored_value "/database_specs/${database}" \
+      | build_update_request "${directory}/database.json" >"${directory}/request.json" \
+      || die_unreadable "${database}"
+    get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
+      || die_unreadable "${database}"
+  done
+}
+
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# Turns the API's response into an update request. GET omits secrets and rounds 8589934592 bytes to 8.6GB,
+# which POST would reject or treat as a change, so both are taken from the stored spec on standard input.
+build_update_request() {
+  local database_file="$1"
+  jq -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}" '
+    def complete($stored):
+      if type == "object" and ($stored | type) == "object" then
+        ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .
+        | with_entries(.key as $key | .value |= complete($stored[$key]))
+      elif type == "array" and ($stored | type) == "array" then
+        [range(length) as $i | .[$i] | complete($stored[$i])]
+      elif type == "string" and ($stored | type) == "number" and endswith("B") then $stored | tostring
+      else . end;
+
+    input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
+    # These fields only apply when a node or a service is created.
+    | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
+    # Control Plane 0.7 created services without this field. Later versions require it.
+    | (.spec.services[]? | select(.connect_as == "").connect_as) = $user'
+}
+
+# An update would wait forever for a host that is down, and would be rejected if a service has no user.
+require_valid_update() {
+  local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
+  local directory down users
+  directory=$(get_database_directory "${database}")
+  down=$(jq -nr --arg removed "${removed_hosts}" '
+    input as $request | input as $database | input as {$hosts}
+    | [($request.spec | .nodes, .services | .[]?.host_ids[]),
+      ($database | .instances, .service_instances | .[]?.host_id)]
+    | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
+    | unique | join(",")' "${request_file}" "${directory}/database.json" "${SCRATCH}/hosts.json")
+  if [[ -n "${down}" ]]; then
+    die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
+      "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
+  fi
+  if jq -e 'any(.spec.services[]?; .connect_as == "")' "${request_file}" >/dev/null; then
+    users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}")
+    die 78 "database ${database} has a service without a database user" "add --connect-as USER: ${users}"
+  fi
+}
+
+# An update can outlast the script, so its task is noted on disk and the next run waits for the same one.
+update_database() {
+  local database="$1" query="$2" request_file="$3"
+  local note_file="${RUN_DIR}/update-${database}" operation="${SELF##*/} ${query}" task='' noted_operation=''
+  if is_listed "${database}" "${OPTIONS[--release]:-}"; then
+    release_database "${database}"
+  elif [[ -s "${note_file}" ]]; then
+    read -r task noted_operation <"${note_file}"
+  fi
+  if [[ "${noted_operation}" != "${operation}" ]]; then
+    task=$(run_api_task POST "/v1/databases/${database}?${query}" "${request_file}")
+    run write_file "${note_file}" <<<"${task} ${operation}"
+  fi
+  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}"
+  run rm -- "${note_file}"
+  require_completed_task "the update of ${database}"
+}
+
+# An update that finished between two runs leaves its note, which would make a later one look finished too.
+forget_finished_updates() {
+  local note_file
+  for note_file in "${RUN_DIR}"/update-*; do
+    if grep -qsF " ${SELF##*/} " "${note_file}"; then run rm -- "${note_file}"; fi
+  done
+}
+
+# No API call cancels an operation that waits for a lost host, but a failed database accepts a new one.
+release_database() {
+  local database="$1"
+  local entry root
+  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
+  root=$(get_key_root)
+  run etcdctl put "${root}/databases/${database}" <<<"${entry}"
+}
+
+# Sends a request, and prints the id of the task that it starts, if any.
+run_api_task() {
+  local method="$1" path="$2" request_file="${3:-/dev/null}"
+  local response_file="${SCRATCH}/task-response" status
+  debug "run: ${method} ${RECOVERY_API}${path}"
+  : >"${response_file}"
+  # The Control Plane validates a spec on every host before it responds, which can take five minutes.
+  status=$(api_request 330 -X "${method}" \
+    -o "${response_file}" -w '%{http_code}' -H 'Content-Type: application/json' \
+    --data-binary "@${request_file}" "${RECOVERY_API}${path}") || status='none'
+  case "${method} ${status}" in
+    *' 200') ;;
+    'DELETE 404') return 0 ;;
+    *' none') die 75 "no response to ${method} ${path}" 'run this script again' ;;
+    *' 409')
+      die 75 "${method} ${path} conflicts with an operation in progress: $(<"${response_file}")" \
+        'run this script again when it has finished. If it is waiting for a lost host, add --release DATABASE'
+      ;;
+    *) die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" 'fix the cause, then run this script again' ;;
+  esac
+  jq -r '.task.task_id // empty' "${response_file}"
+}
+
+wait_for_task() {
+  local subject="$1" path="$2"
+  if ! poll_until "${DEADLINE_TASK}" "${subject}" finished probe_task "${path}" "${SCRATCH}/task.json"; then
+    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
+      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, add --release DATABASE"
+  fi
+}
+
+# Checks the task that wait_for_task saw finish. Most errors only show up there.
+require_completed_task() {
+  local subject="$1"
+  local failure
+  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
+  if [[ -n "${failure}" ]]; then
+    die 1 "${subject} failed: ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
+  fi
+}
+
+# Prints finished, the status of an unfinished task, or unknown, and saves the task to a file.
+probe_task() {
+  local path="$1" task_file="$2"
+  api_get "${path}" >"${task_file}" \
+    && jq -nr 'input.status | if IN("completed", "failed", "canceled") then "finished" else . end' "${task_file}" \
+    || echo unknown
+}
+
+has_node_outside() {
+  local database="$1" hosts="$2"
+  local directory remaining
+  directory=$(get_database_directory "${database}")
+  remaining=$(build_removal_request "${hosts}" <"${directory}/request.json" | jq '.spec.nodes | length') \
+    || die_unreadable "${database}"
+  [[ "${remaining}" != 0 ]]
+}
+
+is_being_deleted() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e 'has("deleted")' "${directory}/record.json" >/dev/null
+}
+
+require_consent_to_delete() {
+  local databases=("$@")
+  local database unconfirmed='' affected=''
+  for database in "${databases[@]}"; do
+    if is_being_deleted "${database}"; then continue; fi
+    affected+="${affected:+,}${database}"
+    if ! is_listed "${database}" "${OPTIONS['--delete-database']:-}"; then
+      unconfirmed+="${unconfirmed:+, }${database}"
+    fi
+  done
+  if [[ -n "${unconfirmed}" ]]; then
+    die 78 "every node of ${unconfirmed} is on a host that is gone" \
+      "bring one of those hosts back if you can. Otherwise add --delete-database ${affected}, and afterwards create \
+each database again from its own backup"
+  fi
+}
+
+delete_database() {
+  local database="$1"
+  local directory record task
+  directory=$(get_database_directory "${database}")
+  record=$(jq -nc 'input as $request | input | .deleted //= $request' "${directory}"/{request,record}.json)
+  put_removal_record "${database}" <<<"${record}"
+  remove_database_services "${database}"
+  forget_instance_resources "${database}"
+  task=$(run_api_task DELETE "/v1/databases/${database}?force=true")
+  wait_for "${DEADLINE_TASK}" "the deletion of ${database}" 'absent|failed' probe_database_state "${database}"
+  if [[ "${LAST_STATE}" == 'failed' ]]; then
+    die 1 "the deletion of ${database} failed" \
+      "see GET /v1/databases/${database}/tasks/${task} for the cause, then run this script again"
+  fi
+  info "To restore ${database} from a backup, create it again with restore_config. Its spec is in ${DATA_DIR}/${RUN_DIR}/specs"
+}
+
+# Leaves only the resources that any host can delete: the network, the backup schedules and Patroni's keys in etcd.
+forget_instance_resources() {
+  local database="$1"
+  local stored root
+  stored=$(get_stored_value "/resource_state/${database}" | jq -c '.state.resources
+    |= with_entries(select(.key | test("^swarm.network$|^scheduler.job$|patroni_cluster$")))')
+  if [[ -z "${stored}" ]]; then return 0; fi
+  root=$(get_key_root)
+  run etcdctl put "${root}/resource_state/${database}" <<<"${stored}"
+}
+
+# Prints a database's state, absent or unknown.
+probe_database_state() {
+  local database="$1"
+  get_databases | jq -nr --arg id "${database}" 'input | map(select(.id == $id).state)[0] // "absent"' 2>/dev/null \
+    || echo unknown
+}
+
+# Prints SQL that returns a node's position in each provider's WAL, as {PROVIDER: {lsn, committed_at}}.
+# spock.progress is written at most once a second, so the replication origin can be ahead of it.
+get_progress_query() {
+  echo "SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
+      'lsn', greatest(p.remote_lsn, o.remote_lsn) - '0/0', 'committed_at', p.remote_commit_ts))
+    FROM spock.subscription s
+    JOIN spock.node n ON n.node_id = s.sub_origin
+    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
+    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name"
+}
+
+# A single timeout must not lead to the advice to accept divergence.
+query_with_retry() {
+  local result
+  result=$(query_instance "$@" 2>/dev/null) || result=$(query_instance "$@") || return
+  printf '%s\n' "${result}"
+}
+
+# Prints {node, progress} for each given node. The progress is null if the node could not be queried.
+get_survivor_progress() {
+  local database="$1" database_file="$2" nodes=("${@:3}")
+  local sql name node primary progress
+  sql=$(get_progress_query)
+  name=$(jq -r .spec.database_name "${database_file}")
+  for node in "${nodes[@]}"; do
+    primary=$(jq -r --arg node "${node}" \
+      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
+    if [[ -z "${primary}" ]]; then
+      progress='null'
+    elif ! progress=$(query_with_retry "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
+      warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
+      progress='null'
+    fi
+    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
+  done
+}
+
+# Reads the output of get_survivor_progress, and prints:
+#   source_node   a survivor that has everything the others received from the lost nodes, or null
+#   findings      a sentence for each lost node on which the survivors differ or could not be compared
+compare_progress() {
+  local lost_nodes="$1"
+  jq -sc --arg lost "${lost_nodes}" '
+    def names: map(.node) | join(", ");
+    def compare($lost):
+      map({node} + .progress[$lost]) | (map(.lsn) | max) as $highest
+      | map(select(.lsn == null)) as $unknown
+      | map(select(.lsn == $highest)) as $complete
+      | if $unknown != [] then
+          {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
+        elif $complete != . then
+          (. - $complete) as $behind
+          | {incomplete: $behind, finding: (
+            "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
+            + ($behind | map("\(.node) is \($highest - .lsn) bytes of WAL behind (last commit \(.committed_at))")
+              | join("; ")))}
+        else empty end;
+
+    [compare($lost / "," | .[])] as $results
+    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}'
+}
+
+# Prints ready if every node in the request has a primary on one of the request's hosts.
+probe_primaries() {
+  local database="$1" request_file="$2"
+  get_database "${database}" | jq -nr --slurpfile request "${request_file}" '
+    [input.instances[]? | select(.postgres.role == "primary")] as $primaries
+    | [$request[0].spec.nodes[] | . as {$name, $host_ids}
+      | select(any($primaries[]; .node_name == $name and IN(.host_id; $host_ids[])) | not).name]
+    | if . == [] then "ready" else "no primary on \(join(", "))" end' 2>/dev/null || echo unknown
+}
+
+# Compares the nodes that remain in removal.json, and writes the result of compare_progress to comparison.json.
+compare_survivors() {
+  local database="$1"
+  local directory lost_nodes
+  local -a survivors
+  directory=$(get_database_directory "${database}")
+  get_database "${database}" >"${directory}/status.json"
+  mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
+  lost_nodes=$(get_dropped_nodes "${directory}")
+
+  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)) || is_without_spock "${directory}/status.json"; then
+    jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: []}'
+  else
+    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" | compare_progress "${lost_nodes}"
+  fi >"${directory}/comparison.json"
+}
+
+# Succeeds if a healthy instance reports no Spock, which is optional since Control Plane 1.0.
+is_without_spock() {
+  local database_file="$1"
+  jq -e '[.instances[]?] | any(.postgres.version and (.error // "") == "") and all(.spock.version == null)' \
+    "${database_file}" >/dev/null
+}
+
+# Reports every difference between survivors, and exits unless the operator has accepted all of them.
+require_equal_survivors() {
+  local databases=("$@")
+  local database directory findings finding unconfirmed='' affected=''
+  for database in "${databases[@]}"; do
+    directory=$(get_database_directory "${database}")
+    compare_survivors "${database}"
+    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    if [[ -z "${findings}" ]]; then continue; fi
+    while read -r finding; do
+      warn "database ${database}: ${finding}"
+    done <<<"${findings}"
+    affected+="${affected:+,}${database}"
+    is_listed "${database}" "${OPTIONS['--accept-divergence']:-}" || unconfirmed+="${unconfirmed:+, }${database}"
+  done
+  if [[ -n "${unconfirmed}" ]]; then
+    die 78 "the surviving nodes of ${unconfirmed} may hold different rows, and replication will not repair that" \
+      "bring the lost disk back if you can. Otherwise add --accept-divergence ${affected}, and afterwards copy the \
+missing rows from the most complete node with pgEdge ACE (table-diff, then table-repair)"
+  fi
+}
+
+# The API also removes a host that is running, so this is checked here.
+require_host_down() {
+  local host="$1" address="$2" ports=("${@:3}")
+  local state
+  state=$(probe_api "${API_URL_OF["${host}"]}")
+  if [[ "${state}" == 'serving' ]]; then
+    die 78 "${host} is running and serves a cluster" \
+      'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
+  fi
+  # An uninitialized Control Plane at this address is the replacement machine.
+  if [[ "${state}" != 'uninitialized' ]] \
+    && ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" \
+      closed probe_ports "${address}" "${ports[@]}"; then
+    die 75 "${host} is still listening on ${LAST_STATE}" \
+      'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
+  fi
+  # A host stays healthy in the API for 30 s after it stops.
+  wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" 'down|absent' probe_host_entry "${host}"
+}
+
+exit_if_removed() {
+  local host="$1"
+  local state members
+  state=$(probe_host_entry "${host}")
+  members=$(get_members_of "${host}")
+  if [[ "${state}" == 'absent' && -z "${members}" ]]; then exit_already_done; fi
+}
+
+# Prints closed, or the endpoints that accept connections.
+probe_ports() {
+  local address="$1" ports=("${@:2}")
+  local listening
+  listening=$(get_listening 3 "${ports[@]/#/${address}:}")
+  echo "${listening:-closed}"
+}
+
+# Prints up, down, absent or unknown.
+probe_host_entry() {
+  local host="$1"
+  api_get /v1/hosts | jq -nr --arg host "${host}" '
+    input.hosts | map(select(.id == $host).status.state)
+    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' 2>/dev/null \
+    || echo unknown
+}
+
+# Finds the databases that have anything on the given hosts, and checks all of their updates before the first one is
+# sent. Sets REMOVALS to those with a surviving node, and DELETIONS to the rest. A named host that is up stays.
+plan_removals() {
+  local named_hosts="$1"
+  local database directory hosts lost
+  REMOVALS=() DELETIONS=()
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    hosts=$(jq -nr --arg named "${named_hosts}" '
+      ($named / "," - [input.hosts[] | select(.status.state | IN("unreachable", "unknown") | not).id]) as $gone
+      | [input | (.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
+      | map(select(IN($gone[]))) | unique | join(",")' "${SCRATCH}/hosts.json" "${directory}/database.json")
+    if [[ -z "${hosts}" ]]; then continue; fi
+    # If this host is a new machine, its own missing instances would make the update fail.
+    lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
+    if [[ -n "${lost}" ]]; then
+      require_all_instances_lost "${database}" "${lost}"
+      hosts+=",${HOST}"
+    fi
+    if is_being_deleted "${database}" || ! has_node_outside "${database}" "${hosts}"; then
+      DELETIONS+=("${database}")
+    else
+      plan_removal "${database}" "${hosts}" 'add --also'
+      REMOVALS+=("${database}")
+    fi
+  done
+  require_consent_to_delete "${DELETIONS[@]}"
+  require_equal_survivors "${REMOVALS[@]}"
+}
+
+# A host can only leave a database as a whole, which must not cost it an instance that still has its data.
+require_all_instances_lost() {
+  local database="$1" lost="$2"
+  local directory intact
+  directory=$(get_database_directory "${database}")
+  intact=$(jq -r --arg host "${HOST}" --arg lost "${lost}" \
+    '[.instances[]? | select(.host_id == $host).id] - $lost / "\n" | join(", ")' "${directory}/database.json")
+  if [[ -n "${intact}" ]]; then
+    die 78 "the data of ${lost} is missing on ${HOST}, but that of ${intact} is not" \
+      'mount the missing disk, then run this script again'
+  fi
+}
+
+# Writes removal.json, the request that takes the hosts out of a database. They must all leave in one
+# update, because an update for one would wait forever for the others.
+plan_removal() {
+  local database="$1" hosts="$2" fix_for_lost_host="$3"
+  local directory state
+  directory=$(get_database_directory "${database}")
+  if ! jq -e 'any(.hosts[]; has("etcd_mode"))' "${SCRATCH}/hosts.json" >/dev/null; then
+    die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
+      'upgrade the Control Plane first'
+  fi
+  echo "${hosts}" >"${directory}/removed-hosts"
+  build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/removal.json"
+  require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
+
+  # Promoting a replica takes about a minute, and an update fails until then. A failed database may never
+  # get a primary, so its update is attempted regardless.
+  state=$(jq -r .state "${directory}/database.json")
+  if [[ "${state}" =~ ^(available|degraded)$ ]] && ! is_listed "${database}" "${OPTIONS[--release]:-}"; then
+    wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
+      probe_primaries "${database}" "${directory}/removal.json"
+  fi
+}
+
+# Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
+build_removal_request() {
+  local hosts="$1"
+  jq -c --arg hosts "${hosts}" '
+    (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts / "," | select(.host_ids != []))
+    | [.spec.nodes[].name] as $nodes
+    | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))'
+}
+
+# Prints the removal record with an entry for each host that is leaving. After a failed update the spec no
+# longer lists them, so a retry keeps the first entries.
+build_removal_record() {
+  local directory="$1"
+  local hosts voters
+  hosts=$(<"${directory}/removed-hosts")
+  voters=$(get_voters)
+  jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
+    input as {$spec} | input as {$source_node} | input | .voters = $voters / "\n"
+    | reduce ($spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))) as $host (.;
+      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node})' \
+    "${directory}/request.json" "${directory}/comparison.json" "${directory}/record.json"
+}
+
+# Saves every database's spec, without secrets, as it was before the first removal.
+save_database_specs() {
+  local database directory
+  if [[ -e "${RUN_DIR}/specs" ]]; then return 0; fi
+  run mkdir -p -- "${RUN_DIR}/specs.new"
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    run cp -- "${directory}/database.json" "${RUN_DIR}/specs.new/${database}"
+  done
+  run mv -T -- "${RUN_DIR}/specs.new" "${RUN_DIR}/specs"
+}
+
+# Prints the nodes that have no host left in removal.json, separated by commas.
+get_dropped_nodes() {
+  local directory="$1"
+  jq -sr 'map([.spec.nodes[].name]) | .[0] - .[1] | join(",")' "${directory}/request.json" "${directory}/removal.json"
+}
+
+describe_removal() {
+  local database="$1"
+  local directory hosts nodes
+  directory=$(get_database_directory "${database}")
+  hosts=$(<"${directory}/removed-hosts")
+  nodes=$(get_dropped_nodes "${directory}")
+  echo "Remove ${hosts//,/, } from database ${database}${nodes:+, dropping ${nodes//,/, }}"
+}
+
+remove_database_hosts() {
+  local database="$1"
+  local directory hosts findings record
+  directory=$(get_database_directory "${database}")
+  hosts=$(<"${directory}/removed-hosts")
+  findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+  if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
+  record=$(build_removal_record "${directory}")
+  put_removal_record "${database}" <<<"${record}"
+  update_database "${database}" "remove_host=${hosts//,/'&remove_host='}" "${directory}/removal.json"
+}
+
+# Verification repeats the note until the operator deletes its file.
+add_repair_note() {
+  local database="$1" note="$2"
+  run mkdir -p -- plan-recovery/repairs
+  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
+}
+
+# Also removes the etcd member that a failed join left behind.
+remove_host_entry() {
+  local host="$1"
+  local member_ids member_id state task=''
+  forget_finished_updates
+  state=$(probe_host_entry "${host}")
+  if [[ "${state}" != 'absent' ]]; then task=$(run_api_task DELETE "/v1/hosts/${host}"); fi
+  if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
+    wait_for_task "the removal of ${host}" "/v1/hosts/${host}/tasks/${task}"
+    require_completed_task "the removal of ${host}"
+  fi
+  wait_for "${DEADLINE_TASK}" "${host} to leave the host list" absent probe_host_entry "${host}"
+  member_ids=$(get_members_of "${host}" | awk '{ print $1 }')
+  for member_id in ${member_ids}; do
+    run etcdctl member remove "${member_id}"
+  done
+}
+
+remove_database_services() {
+  local database="$1"
+  local service_ids service_id
+  service_ids=$(docker service ls --quiet --filter "label=pgedge.database.id=${database}")
+  for service_id in ${service_ids}; do run docker service rm "${service_id}"; done
 }
 
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own

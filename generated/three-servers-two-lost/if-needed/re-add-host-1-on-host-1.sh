@@ -150,828 +150,6 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
-get_databases() {
-  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
-}
-
-list_databases() { get_databases | jq -r '.[].id'; }
-
-get_database() {
-  local database="$1"
-  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
-}
-
-# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
-# They include private keys.
-get_database_resources() {
-  local database="$1"
-  get_stored_value "/resource_state/${database}" \
-    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
-}
-
-# Prints the database's instances that belong on this host but have no data directory here.
-list_lost_instances() {
-  local database="$1"
-  local instance directory
-  get_database_resources "${database}" \
-    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
-      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
-    | while read -r instance directory; do
-      [[ -d "${directory}" ]] || echo "${instance}"
-    done
-}
-
-# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
-# only the task history tells them apart. An update starts every instance again.
-list_stopped_instances() {
-  local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nr '
-    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
-      if $task.type == "stop_instance" then . + [$task.instance_id]
-      elif $task.type == "start_instance" then . - [$task.instance_id]
-      elif $task.type | IN("create", "update") then []
-      else . end)
-    | unique[]'
-}
-
-# Prints what earlier scripts recorded about a database, or an empty record:
-#   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
-#   voters   the etcd members at the last update, which are the only ones in patroni.yaml
-# The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
-get_removal_record() {
-  local database="$1" database_file="$2"
-  etcdctl get --print-value-only "plan-recovery/removed/${database}" \
-    | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
-      | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
-}
-
-# Stores the record that is on standard input.
-put_removal_record() {
-  local database="$1"
-  run etcdctl put "plan-recovery/removed/${database}"
-}
-
-# Prints the directory in memory where load_databases keeps a database's files.
-get_database_directory() {
-  local database="$1"
-  echo "${SCRATCH}/databases/${database}"
-}
-
-# Sets DATABASES to all ids, and writes these files to each database's directory:
-#   database.json   the API's response
-#   request.json    an update request that changes nothing
-#   record.json     the removal record
-load_databases() {
-  local ids database directory
-  ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  mapfile -t DATABASES < <(printf '%s' "${ids}")
-  api_get /v1/hosts >"${SCRATCH}/hosts.json" \
-    || die 75 "could not list the hosts at ${RECOVERY_API}" 'run this script again'
-  for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
-    mkdir -p -- "${directory}"
-    get_database "${database}" >"${directory}/database.json" \
-      || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
-    get_stored_value "/database_specs/${database}" \
-      | build_update_request "${directory}/database.json" >"${directory}/request.json" \
-      || die_unreadable "${database}"
-    get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
-      || die_unreadable "${database}"
-  done
-}
-
-die_unreadable() {
-  local database="$1"
-  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
-}
-
-# Turns the API's response into an update request. GET omits secrets and rounds 8589934592 bytes to 8.6GB,
-# which POST would reject or treat as a change, so both are taken from the stored spec on standard input.
-build_update_request() {
-  local database_file="$1"
-  jq -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}" '
-    def complete($stored):
-      if type == "object" and ($stored | type) == "object" then
-        ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .
-        | with_entries(.key as $key | .value |= complete($stored[$key]))
-      elif type == "array" and ($stored | type) == "array" then
-        [range(length) as $i | .[$i] | complete($stored[$i])]
-      elif type == "string" and ($stored | type) == "number" and endswith("B") then $stored | tostring
-      else . end;
-
-    input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
-    # These fields only apply when a node or a service is created.
-    | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
-    # Control Plane 0.7 created services without this field. Later versions require it.
-    | (.spec.services[]? | select(.connect_as == "").connect_as) = $user'
-}
-
-# An update would wait forever for a host that is down, and would be rejected if a service has no user.
-require_valid_update() {
-  local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
-  local directory down users
-  directory=$(get_database_directory "${database}")
-  down=$(jq -nr --arg removed "${removed_hosts}" '
-    input as $request | input as $database | input as {$hosts}
-    | [($request.spec | .nodes, .services | .[]?.host_ids[]),
-      ($database | .instances, .service_instances | .[]?.host_id)]
-    | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
-    | unique | join(",")' "${request_file}" "${directory}/database.json" "${SCRATCH}/hosts.json")
-  if [[ -n "${down}" ]]; then
-    die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
-      "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
-  fi
-  if jq -e 'any(.spec.services[]?; .connect_as == "")' "${request_file}" >/dev/null; then
-    users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}")
-    die 78 "database ${database} has a service without a database user" "add --connect-as USER: ${users}"
-  fi
-}
-
-# An update can outlast the script, so its task is noted on disk and the next run waits for the same one.
-update_database() {
-  local database="$1" query="$2" request_file="$3"
-  local note_file="${RUN_DIR}/update-${database}" operation="${SELF##*/} ${query}" task='' noted_operation=''
-  if is_listed "${database}" "${OPTIONS[--release]:-}"; then
-    release_database "${database}"
-  elif [[ -s "${note_file}" ]]; then
-    read -r task noted_operation <"${note_file}"
-  fi
-  if [[ "${noted_operation}" != "${operation}" ]]; then
-    task=$(run_api_task POST "/v1/databases/${database}?${query}" "${request_file}")
-    run write_file "${note_file}" <<<"${task} ${operation}"
-  fi
-  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}"
-  run rm -- "${note_file}"
-  require_completed_task "the update of ${database}"
-}
-
-# No API call cancels an operation that waits for a lost host, but a failed database accepts a new one.
-release_database() {
-  local database="$1"
-  local entry root
-  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
-  root=$(get_key_root)
-  run etcdctl put "${root}/databases/${database}" <<<"${entry}"
-}
-
-# Sends a request, and prints the id of the task that it starts, if any.
-run_api_task() {
-  local method="$1" path="$2" request_file="${3:-/dev/null}"
-  local response_file="${SCRATCH}/task-response" status
-  debug "run: ${method} ${RECOVERY_API}${path}"
-  : >"${response_file}"
-  # The Control Plane validates a spec on every host before it responds, which can take five minutes.
-  status=$(api_request 330 -X "${method}" \
-    -o "${response_file}" -w '%{http_code}' -H 'Content-Type: application/json' \
-    --data-binary "@${request_file}" "${RECOVERY_API}${path}") || status='none'
-  case "${method} ${status}" in
-    *' 200') ;;
-    'DELETE 404') return 0 ;;
-    *' none') die 75 "no response to ${method} ${path}" 'run this script again' ;;
-    *' 409')
-      die 75 "${method} ${path} conflicts with an operation in progress: $(<"${response_file}")" \
-        'run this script again when it has finished. If it is waiting for a lost host, add --release DATABASE'
-      ;;
-    *) die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" 'fix the cause, then run this script again' ;;
-  esac
-  jq -r '.task.task_id // empty' "${response_file}"
-}
-
-wait_for_task() {
-  local subject="$1" path="$2"
-  if ! poll_until "${DEADLINE_TASK}" "${subject}" finished probe_task "${path}" "${SCRATCH}/task.json"; then
-    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
-      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, add --release DATABASE"
-  fi
-}
-
-# Checks the task that wait_for_task saw finish. Most errors only show up there.
-require_completed_task() {
-  local subject="$1"
-  local failure
-  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
-  if [[ -n "${failure}" ]]; then
-    die 1 "${subject} failed: ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
-  fi
-}
-
-# Prints finished, the status of an unfinished task, or unknown, and saves the task to a file.
-probe_task() {
-  local path="$1" task_file="$2"
-  api_get "${path}" >"${task_file}" \
-    && jq -nr 'input.status | if IN("completed", "failed", "canceled") then "finished" else . end' "${task_file}" \
-    || echo unknown
-}
-
-# Prints the databases that are deployed but unknown to the Control Plane.
-list_unknown_databases() {
-  local known deployed
-  known=$(list_databases) || return
-  deployed=$(list_deployed_databases) || return
-  jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
-}
-
-# Prints the database id in each patroni.yaml that exists. Its scope is DATABASE:NODE.
-list_patroni_databases() {
-  local config_files=("$@")
-  local file
-  for file in "${config_files[@]}"; do
-    [[ ! -f "${file}" ]] || sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"
-  done
-}
-
-describe_created_database() {
-  local database="$1"
-  local stop_advice
-  stop_advice=$(describe_stopping_instances "${database}")
-  echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
-its original id and spec to ${RECOVERY_API}/v1/databases"
-}
-
-# The API cannot delete a database whose instances no longer exist, until its resource state stops listing them.
-print_deletion_commands() {
-  local database="$1"
-  local key commands tls_options=''
-  key="$(get_key_root)/resource_state/${database}"
-  ((${#API_TLS[@]} == 0)) || printf -v tls_options '%q ' "${API_TLS[@]}"
-  commands=$(
-    cat <<EOF
-Only if database ${database} was deleted after the backup, run this as root to delete its entry again:
-    cd ${DATA_DIR@Q} && export PATH=${PATH@Q}
-    export ETCDCTL_ENDPOINTS=${ETCDCTL_ENDPOINTS@Q} ETCDCTL_CACERT=certificates/ca.crt
-    export ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
-    export ETCDCTL_USER="\$(jq -r '.etcd_username + ":" + .etcd_password' generated.config.json)"
-    etcdctl get -w json ${key@Q} | jq -r '.kvs[0].value' | base64 -d | gzip -cdf |
-      jq -c '.state.resources |= with_entries(select(.key | test("^monitor|patroni_cluster")))' |
-      etcdctl put ${key@Q}
-    curl ${tls_options}-g -X DELETE '${RECOVERY_API}/v1/databases/${database}?force=true'
-EOF
-  )
-  info "${commands}"
-}
-
-# Prints SQL that returns a node's position in each provider's WAL, as {PROVIDER: {lsn, committed_at}}.
-# spock.progress is written at most once a second, so the replication origin can be ahead of it.
-get_progress_query() {
-  echo "SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
-      'lsn', greatest(p.remote_lsn, o.remote_lsn) - '0/0', 'committed_at', p.remote_commit_ts))
-    FROM spock.subscription s
-    JOIN spock.node n ON n.node_id = s.sub_origin
-    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
-    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name"
-}
-
-# A single timeout must not lead to the advice to accept divergence.
-query_with_retry() {
-  local result
-  result=$(query_instance "$@" 2>/dev/null) || result=$(query_instance "$@") || return
-  printf '%s\n' "${result}"
-}
-
-# Prints {node, progress} for each given node. The progress is null if the node could not be queried.
-get_survivor_progress() {
-  local database="$1" database_file="$2" nodes=("${@:3}")
-  local sql name node primary progress
-  sql=$(get_progress_query)
-  name=$(jq -r .spec.database_name "${database_file}")
-  for node in "${nodes[@]}"; do
-    primary=$(jq -r --arg node "${node}" \
-      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
-    if [[ -z "${primary}" ]]; then
-      progress='null'
-    elif ! progress=$(query_with_retry "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
-      warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
-      progress='null'
-    fi
-    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
-  done
-}
-
-# Reads the output of get_survivor_progress, and prints:
-#   source_node   a survivor that has everything the others received from the lost nodes, or null
-#   findings      a sentence for each lost node on which the survivors differ or could not be compared
-compare_progress() {
-  local lost_nodes="$1"
-  jq -sc --arg lost "${lost_nodes}" '
-    def names: map(.node) | join(", ");
-    def compare($lost):
-      map({node} + .progress[$lost]) | (map(.lsn) | max) as $highest
-      | map(select(.lsn == null)) as $unknown
-      | map(select(.lsn == $highest)) as $complete
-      | if $unknown != [] then
-          {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
-        elif $complete != . then
-          (. - $complete) as $behind
-          | {incomplete: $behind, finding: (
-            "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
-            + ($behind | map("\(.node) is \($highest - .lsn) bytes of WAL behind (last commit \(.committed_at))")
-              | join("; ")))}
-        else empty end;
-
-    [compare($lost / "," | .[])] as $results
-    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}'
-}
-
-# Prints ready if every node in the request has a primary on one of the request's hosts.
-probe_primaries() {
-  local database="$1" request_file="$2"
-  get_database "${database}" | jq -nr --slurpfile request "${request_file}" '
-    [input.instances[]? | select(.postgres.role == "primary")] as $primaries
-    | [$request[0].spec.nodes[] | . as {$name, $host_ids}
-      | select(any($primaries[]; .node_name == $name and IN(.host_id; $host_ids[])) | not).name]
-    | if . == [] then "ready" else "no primary on \(join(", "))" end' 2>/dev/null || echo unknown
-}
-
-# Compares the nodes that remain in removal.json, and writes the result of compare_progress to comparison.json.
-compare_survivors() {
-  local database="$1"
-  local directory lost_nodes
-  local -a survivors
-  directory=$(get_database_directory "${database}")
-  get_database "${database}" >"${directory}/status.json"
-  mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
-  lost_nodes=$(get_dropped_nodes "${directory}")
-
-  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)) || is_without_spock "${directory}/status.json"; then
-    jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: []}'
-  else
-    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" | compare_progress "${lost_nodes}"
-  fi >"${directory}/comparison.json"
-}
-
-# Succeeds if a healthy instance reports no Spock, which is optional since Control Plane 1.0.
-is_without_spock() {
-  local database_file="$1"
-  jq -e '[.instances[]?] | any(.postgres.version and (.error // "") == "") and all(.spock.version == null)' \
-    "${database_file}" >/dev/null
-}
-
-# Reports every difference between survivors, and exits unless the operator has accepted all of them.
-require_equal_survivors() {
-  local databases=("$@")
-  local database directory findings finding unconfirmed='' affected=''
-  for database in "${databases[@]}"; do
-    directory=$(get_database_directory "${database}")
-    compare_survivors "${database}"
-    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
-    [[ -n "${findings}" ]] || continue
-    while read -r finding; do
-      warn "database ${database}: ${finding}"
-    done <<<"${findings}"
-    affected+="${affected:+,}${database}"
-    is_listed "${database}" "${OPTIONS['--accept-divergence']:-}" || unconfirmed+="${unconfirmed:+, }${database}"
-  done
-  if [[ -n "${unconfirmed}" ]]; then
-    die 78 "the surviving nodes of ${unconfirmed} may hold different rows, and replication will not repair that" \
-      "bring the lost disk back if you can. Otherwise add --accept-divergence ${affected}, and afterwards copy the \
-missing rows from the most complete node with pgEdge ACE (table-diff, then table-repair)"
-  fi
-}
-
-require_host_joined() {
-  local host="$1"
-  local state
-  state=$(probe_host_entry "${host}")
-  [[ "${state}" != absent ]] || die 78 "${host} has not joined the cluster again" "run recover.sh on ${host} first"
-  wait_for "${DEADLINE_API}" "${host} to be up" up probe_host_entry "${host}"
-}
-
-# Sets REMOVALS to the databases whose instances were on this host's previous disk. The Control Plane still
-# lists these instances, and only rebuilds them after they have been removed.
-plan_lost_instance_removals() {
-  local database directory lost record
-  REMOVALS=()
-  for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
-    lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
-    [[ -n "${lost}" ]] || continue
-    if jq -e --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
-      "${directory}/database.json" >/dev/null; then
-      warn "skipping database ${database}: no other host has a running instance to copy from"
-      continue
-    fi
-    require_all_instances_lost "${database}" "${lost}"
-    plan_removal "${database}" "${HOST}" 'run recover.sh --gone'
-    REMOVALS+=("${database}")
-  done
-  require_equal_survivors "${REMOVALS[@]}"
-  for database in "${REMOVALS[@]}"; do
-    directory=$(get_database_directory "${database}")
-    record=$(build_removal_record "${directory}")
-    echo "${record}" >"${directory}/record.json"
-  done
-}
-
-# Sets ADDITIONS to the databases that the host was removed from, or whose Patroni is missing an etcd member,
-# and writes addition.json for each.
-plan_additions() {
-  local host="$1"
-  local voters database directory base_file copied=''
-  voters=$(get_voters)
-  ADDITIONS=()
-  for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
-    jq -e --arg host "${host}" --arg voters "${voters}" \
-      '.hosts[$host] or (.voters and $voters / "\n" - .voters != [])' \
-      "${directory}/record.json" >/dev/null || continue
-    base_file="${directory}/removal.json"
-    [[ -e "${base_file}" ]] || base_file="${directory}/request.json"
-    build_addition_request "${host}" "${directory}/record.json" <"${base_file}" >"${directory}/addition.json"
-    require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
-    if jq -e 'any(.spec.nodes[]; has("source_node"))' "${directory}/addition.json" >/dev/null; then
-      require_source_node "${database}" "${directory}/addition.json"
-      copied+="${copied:+, }${database}"
-    fi
-    ADDITIONS+=("${database}")
-  done
-
-  [[ -n "${copied}" ]] || return 0
-  warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"
-  if [[ -z "${OPTIONS['--writes-paused']:-}" ]]; then
-    die 78 "adding a node to ${copied} requires confirmation that writes are paused" \
-      'pause the applications, then add --writes-paused'
-  fi
-}
-
-# Adds the host to the request on standard input wherever the removal record had it. Everything else in the
-# current spec is kept. A node that has no other host is copied from a source node.
-build_addition_request() {
-  local host="$1" record_file="$2"
-  jq -c --arg host "${host}" --slurpfile record "${record_file}" --arg chosen "${OPTIONS['--source-node']:-}" '
-    def add_host($saved; key):
-      reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
-        if any(.[]?; key == ($item | key)) then
-          map(if key == ($item | key) then .host_ids |= . - [$host] + [$host] else . end)
-        else . + [$item | .host_ids = [$host]] end);
-
-    $record[0].hosts[$host] as $saved
-    | .spec.nodes |= add_host($saved.nodes; .name)
-    | .spec.services |= add_host($saved.services; .service_id)
-    | [.spec.nodes[].name] as $nodes
-    | [.spec.nodes[] | select(.host_ids == [$host]).name | select(IN($saved.nodes[]?.name))] as $new
-    | (if $chosen != "" then $chosen else $saved.source_node end) as $source
-    | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config))
-    # A new node would inherit this setting and start from an old backup.
-    | if $new != [] then del(.spec.restore_config) else . end
-    | reduce ($saved.services[]? | select(.database_connection.target_nodes)) as $service (.;
-      (.spec.services[]? | select(.service_id == $service.service_id).database_connection.target_nodes) |= (
-        (. // []) | . + ($service.database_connection.target_nodes - . | map(select(IN($new[]))))
-        | map(select(IN($nodes[])))))'
-}
-
-require_source_node() {
-  local database="$1" request_file="$2"
-  local source_node candidates
-  source_node=$(jq -r 'first(.spec.nodes[].source_node | strings)' "${request_file}")
-  candidates=$(jq -r '[.spec.nodes[] | select(has("source_node") | not).name] | join(",")' "${request_file}")
-  if ! is_listed "${source_node}" "${candidates}"; then
-    die 78 "could not choose the node of database ${database} to copy from" \
-      "repair any differences, then add --database ${database} --source-node NODE: ${candidates//,/ or }"
-  fi
-}
-
-# Limits DATABASES to the ones that --database names.
-select_databases() {
-  local database
-  local -a selected=()
-  [[ -n "${OPTIONS[--database]:-}" ]] || return 0
-  for database in "${DATABASES[@]}"; do
-    if is_listed "${database}" "${OPTIONS[--database]:-}"; then selected+=("${database}"); fi
-  done
-  ((${#selected[@]} > 0)) || die 64 "there is no database ${OPTIONS[--database]}" "choose from: ${DATABASES[*]}"
-  DATABASES=("${selected[@]}")
-}
-
-describe_addition() {
-  local database="$1" host="$2"
-  local directory
-  directory=$(get_database_directory "${database}")
-  jq -nr --arg database "${database}" --arg host "${host}" '
-    if input.hosts[$host] then
-      [input.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $host))
-        | if .service_id then "service \(.service_id)"
-          elif .source_node then "node \(.name), copied from \(.source_node)"
-          else "a replica of \(.name)" end]
-      | "Add \($host) to database \($database): \(join("; "))"
-    else "Update the etcd members in the Patroni configuration of database \($database)" end' \
-    "${directory}/record.json" "${directory}/addition.json"
-}
-
-add_database_host() {
-  local database="$1" host="$2"
-  local directory voters record
-  directory=$(get_database_directory "${database}")
-  voters=$(get_voters)
-  # The Control Plane may not repeat the copy for a node that a failed update has already created.
-  if jq -e --arg host "${host}" --arg released "${OPTIONS[--release]:-}" \
-    '(.state == "failed" or IN(.id; $released / "," | .[])) and any(.spec.nodes[]; .host_ids == [$host])' \
-    "${directory}/database.json" >/dev/null && [[ ! -e "${directory}/removal.json" ]]; then
-    add_repair_note "${database}" "an earlier attempt to add ${host} did not finish, so its copy may be incomplete"
-  fi
-  # Without force_update, instances whose spec is unchanged keep their old list of etcd members.
-  update_database "${database}" force_update=true "${directory}/addition.json"
-  record=$(jq -c --arg host "${host}" --arg voters "${voters}" 'del(.hosts[$host]) | .voters = $voters / "\n"' \
-    "${directory}/record.json")
-  put_removal_record "${database}" <<<"${record}"
-}
-
-# Prints up, down, absent or unknown.
-probe_host_entry() {
-  local host="$1"
-  api_get /v1/hosts | jq -nr --arg host "${host}" '
-    input.hosts | map(select(.id == $host).status.state)
-    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' 2>/dev/null \
-    || echo unknown
-}
-
-# A host can only leave a database as a whole, which must not cost it an instance that still has its data.
-require_all_instances_lost() {
-  local database="$1" lost="$2"
-  local directory intact
-  directory=$(get_database_directory "${database}")
-  intact=$(jq -r --arg host "${HOST}" --arg lost "${lost}" \
-    '[.instances[]? | select(.host_id == $host).id] - $lost / "\n" | join(", ")' "${directory}/database.json")
-  if [[ -n "${intact}" ]]; then
-    die 78 "the data of ${lost} is missing on ${HOST}, but that of ${intact} is not" \
-      'mount the missing disk, then run this script again'
-  fi
-}
-
-# Writes removal.json, the request that takes the hosts out of a database. They must all leave in one
-# update, because an update for one would wait forever for the others.
-plan_removal() {
-  local database="$1" hosts="$2" fix_for_lost_host="$3"
-  local directory state
-  directory=$(get_database_directory "${database}")
-  if ! jq -e 'any(.hosts[]; has("etcd_mode"))' "${SCRATCH}/hosts.json" >/dev/null; then
-    die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
-      'upgrade the Control Plane first'
-  fi
-  echo "${hosts}" >"${directory}/removed-hosts"
-  build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/removal.json"
-  if jq -e '.spec.nodes == []' "${directory}/removal.json" >/dev/null; then
-    die 78 "database ${database} is only on hosts that are gone (${hosts})" \
-      'bring one of them back, or restore a database backup on another host'
-  fi
-  require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
-
-  # Promoting a replica takes about a minute, and an update fails until then. A failed database may never
-  # get a primary, so its update is attempted regardless.
-  state=$(jq -r .state "${directory}/database.json")
-  if [[ "${state}" =~ ^(available|degraded)$ ]] && ! is_listed "${database}" "${OPTIONS[--release]:-}"; then
-    wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
-      probe_primaries "${database}" "${directory}/removal.json"
-  fi
-}
-
-# Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
-build_removal_request() {
-  local hosts="$1"
-  jq -c --arg hosts "${hosts}" '
-    (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts / "," | select(.host_ids != []))
-    | [.spec.nodes[].name] as $nodes
-    | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))'
-}
-
-# Prints the removal record with an entry for each host that is leaving. After a failed update the spec no
-# longer lists them, so a retry keeps the first entries.
-build_removal_record() {
-  local directory="$1"
-  local hosts voters
-  hosts=$(<"${directory}/removed-hosts")
-  voters=$(get_voters)
-  jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
-    input as {$spec} | input as {$source_node} | input | .voters = $voters / "\n"
-    | reduce ($spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))) as $host (.;
-      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node})' \
-    "${directory}/request.json" "${directory}/comparison.json" "${directory}/record.json"
-}
-
-# Prints the nodes that have no host left in removal.json, separated by commas.
-get_dropped_nodes() {
-  local directory="$1"
-  jq -sr 'map([.spec.nodes[].name]) | .[0] - .[1] | join(",")' "${directory}/request.json" "${directory}/removal.json"
-}
-
-describe_removal() {
-  local database="$1"
-  local directory hosts nodes
-  directory=$(get_database_directory "${database}")
-  hosts=$(<"${directory}/removed-hosts")
-  nodes=$(get_dropped_nodes "${directory}")
-  echo "Remove ${hosts//,/, } from database ${database}${nodes:+, dropping ${nodes//,/, }}"
-}
-
-remove_database_hosts() {
-  local database="$1"
-  local directory hosts findings record
-  directory=$(get_database_directory "${database}")
-  hosts=$(<"${directory}/removed-hosts")
-  findings=$(jq -r '.findings[]' "${directory}/comparison.json")
-  [[ -z "${findings}" ]] || add_repair_note "${database}" "${findings}"
-  record=$(build_removal_record "${directory}")
-  put_removal_record "${database}" <<<"${record}"
-  update_database "${database}" "remove_host=${hosts//,/'&remove_host='}" "${directory}/removal.json"
-}
-
-# Verification repeats the note until the operator deletes its file.
-add_repair_note() {
-  local database="$1" note="$2"
-  run mkdir -p -- plan-recovery/repairs
-  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
-}
-
-# Reads a database from standard input and prints its row of the table. Problems fail verification and notes
-# do not. Each argument lists ids, one per line.
-assess_database() {
-  local failed_before="$1" stopped="$2" lost="$3"
-  jq -c --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" --arg host "${HOST}" '
-    def listed($ids): IN(.id; $ids / "\n" | .[]);
-    def running: IN(.state; "available", "backing_up") and (.postgres.version or (.error // "") == "");
-    def excused: (running | not) and (listed($stopped) or listed($failed));
-    def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
-
-    [.instances[]?] as $instances
-    | [.spec.nodes[].name] as $nodes
-    | ($instances | map(select(running and .postgres.role == "primary"))) as $primaries
-    | ($instances | any(.spock.version)) as $spock
-    | [$primaries[] | select($spock) | . as $subscriber
-      | ($primaries[].node_name | select(. != $subscriber.node_name)) as $provider
-      | {$provider, subscriber: .node_name,
-        status: (first(.spock.subscriptions[]? | select(.provider_node == $provider).status) // "missing")}
-    ] as $subscriptions
-    | (.state == "failed" and listed($failed)) as $had_failed
-
-    | def state_problems:
-        # Since Control Plane 0.11, a stopped instance makes its database degraded.
-        select(.state == "available" or $had_failed
-          or (.state == "degraded" and any($instances[]; running | not)) | not)
-        | "the database is \(.state): see GET /v1/databases/\(.id)/tasks";
-      def instance_problems:
-        $instances[] | select(running or excused | not)
-        | if listed($lost) and $primaries != [] then
-            "\(.id) has no data on \($host): mount its disk, or rebuild it with if-needed/re-add-\($host)-on-\($host).sh"
-          elif listed($lost) then "\(.id) has no data on \($host): mount its disk, or restore a database backup"
-          else "\(.id) is \(.state)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)" end;
-      def node_problems:
-        $nodes[] as $node | ($instances | map(select(.node_name == $node))) as $members
-        | ($primaries | map(select(.node_name == $node)) | length) as $count
-        | select($count != 1 and (any($members[]; running) or ($members == [] and ($had_failed | not))))
-        | "\($node) has \($count) primaries: check patronictl list on its hosts";
-      def subscription_problems:
-        $subscriptions[] | select(.status == "replicating" or (.status == "missing" and $had_failed) | not)
-        | "replication from \(.provider) to \(.subscriber) is \(.status): check the Postgres log of \(.subscriber), "
-          + "and see Databases in the runbook";
-      def service_problems:
-        .service_instances[]? | select(.state == "running" or $had_failed | not)
-        | "service \(.service_id) is \(.state): check its log on \(.host_id)";
-
-    {
-      id,
-      primaries: ($primaries | ratio($nodes | length)),
-      replicas: (([.spec.nodes[].host_ids[1:][]] | length) as $total
-        | $instances | map(select(running)) - $primaries | ratio($total)),
-      replication: ($subscriptions | map(select(.status == "replicating"))
-        | ratio(if $spock then $nodes | length | . * (. - 1) else 0 end)),
-      subscriptions: [$subscriptions[].status],
-      down: ($instances != [] and all($instances[]; running or excused | not)),
-      problems: [state_problems, instance_problems, node_problems, subscription_problems, service_problems],
-      notes: [
-        (select($had_failed) | "the database had failed before the recovery"),
-        ($instances[] | select(excused)
-          | if listed($stopped) then "\(.id) was stopped on purpose: start it when you need it"
-            else "\(.id) had failed before the recovery" end)]
-    }'
-}
-
-# Prints the current row of every database. Fails if anything could not be read.
-get_database_rows() {
-  local databases database response stopped lost failed_before=''
-  [[ ! -e "${RUN_DIR}/failed-before" ]] || failed_before=$(<"${RUN_DIR}/failed-before")
-  databases=$(list_databases) || return
-  for database in ${databases}; do
-    response=$(get_database "${database}") || return
-    echo "${response}" >"${SCRATCH}/sampled-${database}.json"
-    stopped='' lost=''
-    if jq -e 'any(.instances[]?; .state != "available")' <<<"${response}" >/dev/null; then
-      stopped=$(list_stopped_instances "${database}") || return
-      lost=$(list_lost_instances "${database}") || return
-    fi
-    assess_database "${failed_before}" "${stopped}" "${lost}" <<<"${response}" || return
-  done
-}
-
-# Reads all samples so far, each an array of rows, and prints the rows to report. A broken subscription shows
-# as replicating whenever its worker restarts, so a database with subscriptions needs 6 good samples in a row,
-# or 12 once one was seen down. Until then it is unconfirmed, and keeps the row of its last bad sample.
-summarize_samples() {
-  jq -sc '[last[].id as $id | map(.[] | select(.id == $id))
-    | (if last.subscriptions == [] then 1 elif any(.[].subscriptions[]; . == "down") then 12 else 6 end) as $needed
-    | .[-$needed:] | map(select(.problems != [])) as $bad
-    | ($bad[-1] // last) + {unconfirmed: (last.problems == [] and ($bad != [] or length < $needed))}]'
-}
-
-# Samples the databases until all are confirmed healthy or the deadline passes, and prints their rows.
-sample_databases() {
-  local samples_file="${SCRATCH}/database-samples" started now rows summary waiting reported=''
-  local -r interval=5 # The Control Plane refreshes an instance's status this often.
-  # A database that looks healthy at the deadline may finish its samples, however slow the API is.
-  local extra_samples=12
-  : >"${samples_file}"
-  started=$(get_uptime)
-  while true; do
-    now=$(get_uptime)
-    if rows=$(get_database_rows 2>/dev/null); then
-      jq -sc . <<<"${rows}" >>"${samples_file}"
-      summary=$(summarize_samples <"${samples_file}")
-      waiting=$(jq -r --argjson left "$((started + DEADLINE_FRESH - now))" \
-        'map(select(.unconfirmed or (.problems != [] and $left > 0)).id) | join(", ")' <<<"${summary}")
-      if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH && extra_samples-- == 0)); then break; fi
-      [[ "${waiting}" == "${reported}" ]] || info "Watching the instances and subscriptions of ${waiting}"
-      reported="${waiting}"
-    elif ((now - started >= DEADLINE_FRESH)); then
-      die 75 "could not read the databases from ${RECOVERY_API}" \
-        'check the Control Plane log, then run this script again'
-    fi
-    sleep "${interval}"
-  done
-  jq -c '.[] | if .unconfirmed and .problems == []
-    then .problems = ["too few samples to confirm replication"] else . end' \
-    <<<"${summary}"
-}
-
-# Prints what host removals have left to do for a database, one item per line.
-list_database_follow_ups() {
-  local database="$1" voters="$2"
-  local database_file="${SCRATCH}/sampled-${database}.json" repair_file="${DATA_DIR}/plan-recovery/repairs/${database}"
-  get_removal_record "${database}" "${database_file}" \
-    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg host "${HOST}" '
-      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
-      | ($removed[] | "\(.) was removed: once it has joined again, run if-needed/re-add-\(.)-on-\($host).sh"),
-        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
-          | "Patroni does not know etcd member \(.): run if-needed/re-add-\(.)-on-\($host).sh")'
-  if [[ -e "${repair_file}" ]]; then
-    sort -u -- "${repair_file}"
-    echo "repair the nodes with pgEdge ACE (table-diff, then table-repair), then delete ${repair_file}"
-  fi
-}
-
-# Prints the rows of the final table.
-build_database_report() {
-  local rows row database voters follow_ups unknown advice
-  rows=$(sample_databases)
-  if [[ -n "${rows}" ]]; then
-    voters=$(get_voters)
-    while read -r row; do
-      database=$(jq -r .id <<<"${row}")
-      follow_ups=$(list_database_follow_ups "${database}" "${voters}")
-      jq -c --arg follow_ups "${follow_ups}" '.notes += $follow_ups / "\n"' <<<"${row}"
-    done <<<"${rows}"
-  fi
-  has_marker from-backup || return 0
-  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
-  for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
-    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
-  done
-}
-
-# Formats the rows on standard input, with one line for each thing that is left to do.
-format_database_table() {
-  jq -sr '
-    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-      (.[] | (.problems + .notes) as $items
-        | [.id, if .problems == [] then "ok" else "BROKEN" end,
-          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
-          ($items[1:][] | ["", "", "", "", "", .]))]
-    | (transpose | map(map(length) | max + 2)) as $widths
-    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
-}
-
-verify_databases() {
-  local rows table line down database broken
-  rows=$(build_database_report)
-  if [[ -z "${rows}" ]]; then
-    info 'The cluster has no databases'
-    return 0
-  fi
-  if has_marker from-backup; then
-    down=$(jq -r 'select(.down).id' <<<"${rows}")
-    for database in ${down}; do print_deletion_commands "${database}"; done
-    rows=$(jq -c 'if .down then
-      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
-      else . end' <<<"${rows}")
-  fi
-  table=$(format_database_table <<<"${rows}")
-  while IFS= read -r line; do info "${line}"; done <<<"${table}"
-  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${rows}")
-  if [[ -n "${broken}" ]]; then
-    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
-      'follow the table above, then run this script again'
-  fi
-}
-
 etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -1309,12 +487,859 @@ require_commands() {
   done
 }
 
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
+get_databases() {
+  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
+}
+
+list_databases() { get_databases | jq -r '.[].id'; }
+
+get_database() {
+  local database="$1"
+  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
+}
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_stored_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints the database's instances that belong on this host but have no data directory here.
+list_lost_instances() {
+  local database="$1"
+  local instance directory
+  get_database_resources "${database}" \
+    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
+      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
+    | while read -r instance directory; do
+      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
+    done
+}
+
+# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
+# only the task history tells them apart. An update starts every instance again.
+list_stopped_instances() {
+  local database="$1"
+  api_get "/v1/databases/${database}/tasks" | jq -nr '
+    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update") then []
+      else . end)
+    | unique[]'
+}
+
+# Prints what earlier scripts recorded about a database, or an empty record:
+#   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
+#   voters   the etcd members at the last update, which are the only ones in patroni.yaml
+#   deleted  the complete spec of a database that had no node left, from the moment its deletion began
+# The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
+get_removal_record() {
+  local database="$1" database_file="$2"
+  etcdctl get --print-value-only "plan-recovery/removed/${database}" \
+    | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
+      | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
+}
+
+# Stores the record that is on standard input.
+put_removal_record() {
+  local database="$1"
+  run etcdctl put "plan-recovery/removed/${database}"
+}
+
+# Prints the directory in memory where load_databases keeps a database's files.
+get_database_directory() {
+  local database="$1"
+  echo "${SCRATCH}/databases/${database}"
+}
+
+# Sets DATABASES to all ids, and writes these files to each database's directory:
+#   database.json   the API's response
+#   request.json    an update request that changes nothing
+#   record.json     the removal record
+load_databases() {
+  local ids database directory
+  ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  mapfile -t DATABASES < <(printf '%s' "${ids}")
+  api_get /v1/hosts >"${SCRATCH}/hosts.json" \
+    || die 75 "could not list the hosts at ${RECOVERY_API}" 'run this script again'
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    mkdir -p -- "${directory}"
+    get_database "${database}" >"${directory}/database.json" \
+      || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
+    get_stored_value "/database_specs/${database}" \
+      | build_update_request "${directory}/database.json" >"${directory}/request.json" \
+      || die_unreadable "${database}"
+    get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
+      || die_unreadable "${database}"
+  done
+}
+
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# Turns the API's response into an update request. GET omits secrets and rounds 8589934592 bytes to 8.6GB,
+# which POST would reject or treat as a change, so both are taken from the stored spec on standard input.
+build_update_request() {
+  local database_file="$1"
+  jq -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}" '
+    def complete($stored):
+      if type == "object" and ($stored | type) == "object" then
+        ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .
+        | with_entries(.key as $key | .value |= complete($stored[$key]))
+      elif type == "array" and ($stored | type) == "array" then
+        [range(length) as $i | .[$i] | complete($stored[$i])]
+      elif type == "string" and ($stored | type) == "number" and endswith("B") then $stored | tostring
+      else . end;
+
+    input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
+    # These fields only apply when a node or a service is created.
+    | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
+    # Control Plane 0.7 created services without this field. Later versions require it.
+    | (.spec.services[]? | select(.connect_as == "").connect_as) = $user'
+}
+
+# An update would wait forever for a host that is down, and would be rejected if a service has no user.
+require_valid_update() {
+  local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
+  local directory down users
+  directory=$(get_database_directory "${database}")
+  down=$(jq -nr --arg removed "${removed_hosts}" '
+    input as $request | input as $database | input as {$hosts}
+    | [($request.spec | .nodes, .services | .[]?.host_ids[]),
+      ($database | .instances, .service_instances | .[]?.host_id)]
+    | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
+    | unique | join(",")' "${request_file}" "${directory}/database.json" "${SCRATCH}/hosts.json")
+  if [[ -n "${down}" ]]; then
+    die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
+      "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
+  fi
+  if jq -e 'any(.spec.services[]?; .connect_as == "")' "${request_file}" >/dev/null; then
+    users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}")
+    die 78 "database ${database} has a service without a database user" "add --connect-as USER: ${users}"
+  fi
+}
+
+# An update can outlast the script, so its task is noted on disk and the next run waits for the same one.
+update_database() {
+  local database="$1" query="$2" request_file="$3"
+  local note_file="${RUN_DIR}/update-${database}" operation="${SELF##*/} ${query}" task='' noted_operation=''
+  if is_listed "${database}" "${OPTIONS[--release]:-}"; then
+    release_database "${database}"
+  elif [[ -s "${note_file}" ]]; then
+    read -r task noted_operation <"${note_file}"
+  fi
+  if [[ "${noted_operation}" != "${operation}" ]]; then
+    task=$(run_api_task POST "/v1/databases/${database}?${query}" "${request_file}")
+    run write_file "${note_file}" <<<"${task} ${operation}"
+  fi
+  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}"
+  run rm -- "${note_file}"
+  require_completed_task "the update of ${database}"
+}
+
+# No API call cancels an operation that waits for a lost host, but a failed database accepts a new one.
+release_database() {
+  local database="$1"
+  local entry root
+  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
+  root=$(get_key_root)
+  run etcdctl put "${root}/databases/${database}" <<<"${entry}"
+}
+
+# Sends a request, and prints the id of the task that it starts, if any.
+run_api_task() {
+  local method="$1" path="$2" request_file="${3:-/dev/null}"
+  local response_file="${SCRATCH}/task-response" status
+  debug "run: ${method} ${RECOVERY_API}${path}"
+  : >"${response_file}"
+  # The Control Plane validates a spec on every host before it responds, which can take five minutes.
+  status=$(api_request 330 -X "${method}" \
+    -o "${response_file}" -w '%{http_code}' -H 'Content-Type: application/json' \
+    --data-binary "@${request_file}" "${RECOVERY_API}${path}") || status='none'
+  case "${method} ${status}" in
+    *' 200') ;;
+    'DELETE 404') return 0 ;;
+    *' none') die 75 "no response to ${method} ${path}" 'run this script again' ;;
+    *' 409')
+      die 75 "${method} ${path} conflicts with an operation in progress: $(<"${response_file}")" \
+        'run this script again when it has finished. If it is waiting for a lost host, add --release DATABASE'
+      ;;
+    *) die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" 'fix the cause, then run this script again' ;;
+  esac
+  jq -r '.task.task_id // empty' "${response_file}"
+}
+
+wait_for_task() {
+  local subject="$1" path="$2"
+  if ! poll_until "${DEADLINE_TASK}" "${subject}" finished probe_task "${path}" "${SCRATCH}/task.json"; then
+    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
+      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, add --release DATABASE"
+  fi
+}
+
+# Checks the task that wait_for_task saw finish. Most errors only show up there.
+require_completed_task() {
+  local subject="$1"
+  local failure
+  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
+  if [[ -n "${failure}" ]]; then
+    die 1 "${subject} failed: ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
+  fi
+}
+
+# Prints finished, the status of an unfinished task, or unknown, and saves the task to a file.
+probe_task() {
+  local path="$1" task_file="$2"
+  api_get "${path}" >"${task_file}" \
+    && jq -nr 'input.status | if IN("completed", "failed", "canceled") then "finished" else . end' "${task_file}" \
+    || echo unknown
+}
+
+# Prints the databases that are deployed but unknown to the Control Plane.
+list_unknown_databases() {
+  local known deployed
+  known=$(list_databases) || return
+  deployed=$(list_deployed_databases) || return
+  jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
+}
+
+# Prints the database id in each patroni.yaml that exists. Its scope is DATABASE:NODE.
+list_patroni_databases() {
+  local config_files=("$@")
+  local file
+  for file in "${config_files[@]}"; do
+    if [[ -f "${file}" ]]; then sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"; fi
+  done
+}
+
+describe_created_database() {
+  local database="$1"
+  local stop_advice
+  stop_advice=$(describe_stopping_instances "${database}")
+  echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
+its original id and spec to ${RECOVERY_API}/v1/databases"
+}
+
+# The API cannot delete a database whose instances no longer exist, until its resource state stops listing them.
+print_deletion_commands() {
+  local database="$1"
+  local key commands tls_options=''
+  key="$(get_key_root)/resource_state/${database}"
+  if ((${#API_TLS[@]} > 0)); then printf -v tls_options '%q ' "${API_TLS[@]}"; fi
+  commands=$(
+    cat <<EOF
+Only if database ${database} was deleted after the backup, run this as root to delete its entry again:
+    cd ${DATA_DIR@Q} && export PATH=${PATH@Q}
+    export ETCDCTL_ENDPOINTS=${ETCDCTL_ENDPOINTS@Q} ETCDCTL_CACERT=certificates/ca.crt
+    export ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
+    export ETCDCTL_USER="\$(jq -r '.etcd_username + ":" + .etcd_password' generated.config.json)"
+    etcdctl get -w json ${key@Q} | jq -r '.kvs[0].value' | base64 -d | gzip -cdf |
+      jq -c '.state.resources |= with_entries(select(.key | test("^monitor|^scheduler|patroni_cluster")))' |
+      etcdctl put ${key@Q}
+    curl ${tls_options}-g -X DELETE '${RECOVERY_API}/v1/databases/${database}?force=true'
+EOF
+  )
+  info "${commands}"
+}
+
+# Prints SQL that returns a node's position in each provider's WAL, as {PROVIDER: {lsn, committed_at}}.
+# spock.progress is written at most once a second, so the replication origin can be ahead of it.
+get_progress_query() {
+  echo "SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
+      'lsn', greatest(p.remote_lsn, o.remote_lsn) - '0/0', 'committed_at', p.remote_commit_ts))
+    FROM spock.subscription s
+    JOIN spock.node n ON n.node_id = s.sub_origin
+    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
+    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name"
+}
+
+# A single timeout must not lead to the advice to accept divergence.
+query_with_retry() {
+  local result
+  result=$(query_instance "$@" 2>/dev/null) || result=$(query_instance "$@") || return
+  printf '%s\n' "${result}"
+}
+
+# Prints {node, progress} for each given node. The progress is null if the node could not be queried.
+get_survivor_progress() {
+  local database="$1" database_file="$2" nodes=("${@:3}")
+  local sql name node primary progress
+  sql=$(get_progress_query)
+  name=$(jq -r .spec.database_name "${database_file}")
+  for node in "${nodes[@]}"; do
+    primary=$(jq -r --arg node "${node}" \
+      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
+    if [[ -z "${primary}" ]]; then
+      progress='null'
+    elif ! progress=$(query_with_retry "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
+      warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
+      progress='null'
+    fi
+    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
+  done
+}
+
+# Reads the output of get_survivor_progress, and prints:
+#   source_node   a survivor that has everything the others received from the lost nodes, or null
+#   findings      a sentence for each lost node on which the survivors differ or could not be compared
+compare_progress() {
+  local lost_nodes="$1"
+  jq -sc --arg lost "${lost_nodes}" '
+    def names: map(.node) | join(", ");
+    def compare($lost):
+      map({node} + .progress[$lost]) | (map(.lsn) | max) as $highest
+      | map(select(.lsn == null)) as $unknown
+      | map(select(.lsn == $highest)) as $complete
+      | if $unknown != [] then
+          {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
+        elif $complete != . then
+          (. - $complete) as $behind
+          | {incomplete: $behind, finding: (
+            "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
+            + ($behind | map("\(.node) is \($highest - .lsn) bytes of WAL behind (last commit \(.committed_at))")
+              | join("; ")))}
+        else empty end;
+
+    [compare($lost / "," | .[])] as $results
+    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}'
+}
+
+# Prints ready if every node in the request has a primary on one of the request's hosts.
+probe_primaries() {
+  local database="$1" request_file="$2"
+  get_database "${database}" | jq -nr --slurpfile request "${request_file}" '
+    [input.instances[]? | select(.postgres.role == "primary")] as $primaries
+    | [$request[0].spec.nodes[] | . as {$name, $host_ids}
+      | select(any($primaries[]; .node_name == $name and IN(.host_id; $host_ids[])) | not).name]
+    | if . == [] then "ready" else "no primary on \(join(", "))" end' 2>/dev/null || echo unknown
+}
+
+# Compares the nodes that remain in removal.json, and writes the result of compare_progress to comparison.json.
+compare_survivors() {
+  local database="$1"
+  local directory lost_nodes
+  local -a survivors
+  directory=$(get_database_directory "${database}")
+  get_database "${database}" >"${directory}/status.json"
+  mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
+  lost_nodes=$(get_dropped_nodes "${directory}")
+
+  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)) || is_without_spock "${directory}/status.json"; then
+    jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: []}'
+  else
+    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" | compare_progress "${lost_nodes}"
+  fi >"${directory}/comparison.json"
+}
+
+# Succeeds if a healthy instance reports no Spock, which is optional since Control Plane 1.0.
+is_without_spock() {
+  local database_file="$1"
+  jq -e '[.instances[]?] | any(.postgres.version and (.error // "") == "") and all(.spock.version == null)' \
+    "${database_file}" >/dev/null
+}
+
+# Reports every difference between survivors, and exits unless the operator has accepted all of them.
+require_equal_survivors() {
+  local databases=("$@")
+  local database directory findings finding unconfirmed='' affected=''
+  for database in "${databases[@]}"; do
+    directory=$(get_database_directory "${database}")
+    compare_survivors "${database}"
+    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    if [[ -z "${findings}" ]]; then continue; fi
+    while read -r finding; do
+      warn "database ${database}: ${finding}"
+    done <<<"${findings}"
+    affected+="${affected:+,}${database}"
+    is_listed "${database}" "${OPTIONS['--accept-divergence']:-}" || unconfirmed+="${unconfirmed:+, }${database}"
+  done
+  if [[ -n "${unconfirmed}" ]]; then
+    die 78 "the surviving nodes of ${unconfirmed} may hold different rows, and replication will not repair that" \
+      "bring the lost disk back if you can. Otherwise add --accept-divergence ${affected}, and afterwards copy the \
+missing rows from the most complete node with pgEdge ACE (table-diff, then table-repair)"
+  fi
+}
+
+require_host_joined() {
+  local host="$1"
+  local state
+  state=$(probe_host_entry "${host}")
+  if [[ "${state}" == absent ]]; then
+    die 78 "${host} has not joined the cluster again" "run recover.sh on ${host} first"
+  fi
+  wait_for "${DEADLINE_API}" "${host} to be up" up probe_host_entry "${host}"
+}
+
+# Sets REMOVALS to the databases whose instances were on this host's previous disk. The Control Plane still
+# lists these instances, and only rebuilds them after they have been removed.
+plan_lost_instance_removals() {
+  local database directory lost record
+  REMOVALS=()
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
+    if [[ -z "${lost}" ]]; then continue; fi
+    if jq -e --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
+      "${directory}/database.json" >/dev/null; then
+      warn "skipping database ${database}: no other host has a running instance to copy from"
+      continue
+    fi
+    require_all_instances_lost "${database}" "${lost}"
+    plan_removal "${database}" "${HOST}" 'run recover.sh --gone'
+    REMOVALS+=("${database}")
+  done
+  require_equal_survivors "${REMOVALS[@]}"
+  for database in "${REMOVALS[@]}"; do
+    directory=$(get_database_directory "${database}")
+    record=$(build_removal_record "${directory}")
+    echo "${record}" >"${directory}/record.json"
+  done
+}
+
+# Sets ADDITIONS to the databases that the host was removed from, or whose Patroni is missing an etcd member,
+# and writes addition.json for each.
+plan_additions() {
+  local host="$1"
+  local voters database directory base_file copied=''
+  voters=$(get_voters)
+  ADDITIONS=()
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    jq -e --arg host "${host}" --arg voters "${voters}" \
+      '.hosts[$host] or (.voters and $voters / "\n" - .voters != [])' \
+      "${directory}/record.json" >/dev/null || continue
+    base_file="${directory}/removal.json"
+    if [[ ! -e "${base_file}" ]]; then base_file="${directory}/request.json"; fi
+    build_addition_request "${host}" "${directory}/record.json" <"${base_file}" >"${directory}/addition.json"
+    require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
+    if jq -e 'any(.spec.nodes[]; has("source_node"))' "${directory}/addition.json" >/dev/null; then
+      require_source_node "${database}" "${directory}/addition.json"
+      copied+="${copied:+, }${database}"
+    fi
+    ADDITIONS+=("${database}")
+  done
+
+  if [[ -z "${copied}" ]]; then return 0; fi
+  warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"
+  if [[ -z "${OPTIONS['--writes-paused']:-}" ]]; then
+    die 78 "adding a node to ${copied} requires confirmation that writes are paused" \
+      'pause the applications, then add --writes-paused'
+  fi
+}
+
+# Adds the host to the request on standard input wherever the removal record had it. Everything else in the
+# current spec is kept. A node that has no other host is copied from a source node.
+build_addition_request() {
+  local host="$1" record_file="$2"
+  jq -c --arg host "${host}" --slurpfile record "${record_file}" --arg chosen "${OPTIONS['--source-node']:-}" '
+    def add_host($saved; key):
+      reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
+        if any(.[]?; key == ($item | key)) then
+          map(if key == ($item | key) then .host_ids |= . - [$host] + [$host] else . end)
+        else . + [$item | .host_ids = [$host]] end);
+
+    $record[0].hosts[$host] as $saved
+    | .spec.nodes |= add_host($saved.nodes; .name)
+    | .spec.services |= add_host($saved.services; .service_id)
+    | [.spec.nodes[].name] as $nodes
+    | [.spec.nodes[] | select(.host_ids == [$host]).name | select(IN($saved.nodes[]?.name))] as $new
+    | (if $chosen != "" then $chosen else $saved.source_node end) as $source
+    | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config))
+    # A new node would inherit this setting and start from an old backup.
+    | if $new != [] then del(.spec.restore_config) else . end
+    | reduce ($saved.services[]? | select(.database_connection.target_nodes)) as $service (.;
+      (.spec.services[]? | select(.service_id == $service.service_id).database_connection.target_nodes) |= (
+        (. // []) | . + ($service.database_connection.target_nodes - . | map(select(IN($new[]))))
+        | map(select(IN($nodes[])))))'
+}
+
+require_source_node() {
+  local database="$1" request_file="$2"
+  local source_node candidates
+  source_node=$(jq -r 'first(.spec.nodes[].source_node | strings)' "${request_file}")
+  candidates=$(jq -r '[.spec.nodes[] | select(has("source_node") | not).name] | join(",")' "${request_file}")
+  if ! is_listed "${source_node}" "${candidates}"; then
+    die 78 "could not choose the node of database ${database} to copy from" \
+      "repair any differences, then add --database ${database} --source-node NODE: ${candidates//,/ or }"
+  fi
+}
+
+# Limits DATABASES to the ones that --database names.
+select_databases() {
+  local database
+  local -a selected=()
+  if [[ -z "${OPTIONS[--database]:-}" ]]; then return 0; fi
+  for database in "${DATABASES[@]}"; do
+    if is_listed "${database}" "${OPTIONS[--database]:-}"; then selected+=("${database}"); fi
+  done
+  if ((${#selected[@]} == 0)); then
+    die 64 "there is no database ${OPTIONS[--database]}" "choose from: ${DATABASES[*]}"
+  fi
+  DATABASES=("${selected[@]}")
+}
+
+describe_addition() {
+  local database="$1" host="$2"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -nr --arg database "${database}" --arg host "${host}" '
+    if input.hosts[$host] then
+      [input.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $host))
+        | if .service_id then "service \(.service_id)"
+          elif .source_node then "node \(.name), copied from \(.source_node)"
+          else "a replica of \(.name)" end]
+      | "Add \($host) to database \($database): \(join("; "))"
+    else "Update the etcd members in the Patroni configuration of database \($database)" end' \
+    "${directory}/record.json" "${directory}/addition.json"
+}
+
+add_database_host() {
+  local database="$1" host="$2"
+  local directory voters record
+  directory=$(get_database_directory "${database}")
+  voters=$(get_voters)
+  # The Control Plane may not repeat the copy for a node that a failed update has already created.
+  if jq -e --arg host "${host}" --arg released "${OPTIONS[--release]:-}" \
+    '(.state == "failed" or IN(.id; $released / "," | .[])) and any(.spec.nodes[]; .host_ids == [$host])' \
+    "${directory}/database.json" >/dev/null && [[ ! -e "${directory}/removal.json" ]]; then
+    add_repair_note "${database}" "an earlier attempt to add ${host} did not finish, so its copy may be incomplete"
+  fi
+  # Without force_update, instances whose spec is unchanged keep their old list of etcd members.
+  update_database "${database}" force_update=true "${directory}/addition.json"
+  record=$(jq -c --arg host "${host}" --arg voters "${voters}" 'del(.hosts[$host]) | .voters = $voters / "\n"' \
+    "${directory}/record.json")
+  put_removal_record "${database}" <<<"${record}"
+}
+
+# Prints up, down, absent or unknown.
+probe_host_entry() {
+  local host="$1"
+  api_get /v1/hosts | jq -nr --arg host "${host}" '
+    input.hosts | map(select(.id == $host).status.state)
+    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' 2>/dev/null \
+    || echo unknown
+}
+
+# A host can only leave a database as a whole, which must not cost it an instance that still has its data.
+require_all_instances_lost() {
+  local database="$1" lost="$2"
+  local directory intact
+  directory=$(get_database_directory "${database}")
+  intact=$(jq -r --arg host "${HOST}" --arg lost "${lost}" \
+    '[.instances[]? | select(.host_id == $host).id] - $lost / "\n" | join(", ")' "${directory}/database.json")
+  if [[ -n "${intact}" ]]; then
+    die 78 "the data of ${lost} is missing on ${HOST}, but that of ${intact} is not" \
+      'mount the missing disk, then run this script again'
+  fi
+}
+
+# Writes removal.json, the request that takes the hosts out of a database. They must all leave in one
+# update, because an update for one would wait forever for the others.
+plan_removal() {
+  local database="$1" hosts="$2" fix_for_lost_host="$3"
+  local directory state
+  directory=$(get_database_directory "${database}")
+  if ! jq -e 'any(.hosts[]; has("etcd_mode"))' "${SCRATCH}/hosts.json" >/dev/null; then
+    die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
+      'upgrade the Control Plane first'
+  fi
+  echo "${hosts}" >"${directory}/removed-hosts"
+  build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/removal.json"
+  require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
+
+  # Promoting a replica takes about a minute, and an update fails until then. A failed database may never
+  # get a primary, so its update is attempted regardless.
+  state=$(jq -r .state "${directory}/database.json")
+  if [[ "${state}" =~ ^(available|degraded)$ ]] && ! is_listed "${database}" "${OPTIONS[--release]:-}"; then
+    wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
+      probe_primaries "${database}" "${directory}/removal.json"
+  fi
+}
+
+# Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
+build_removal_request() {
+  local hosts="$1"
+  jq -c --arg hosts "${hosts}" '
+    (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts / "," | select(.host_ids != []))
+    | [.spec.nodes[].name] as $nodes
+    | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))'
+}
+
+# Prints the removal record with an entry for each host that is leaving. After a failed update the spec no
+# longer lists them, so a retry keeps the first entries.
+build_removal_record() {
+  local directory="$1"
+  local hosts voters
+  hosts=$(<"${directory}/removed-hosts")
+  voters=$(get_voters)
+  jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
+    input as {$spec} | input as {$source_node} | input | .voters = $voters / "\n"
+    | reduce ($spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))) as $host (.;
+      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node})' \
+    "${directory}/request.json" "${directory}/comparison.json" "${directory}/record.json"
+}
+
+# Prints the nodes that have no host left in removal.json, separated by commas.
+get_dropped_nodes() {
+  local directory="$1"
+  jq -sr 'map([.spec.nodes[].name]) | .[0] - .[1] | join(",")' "${directory}/request.json" "${directory}/removal.json"
+}
+
+describe_removal() {
+  local database="$1"
+  local directory hosts nodes
+  directory=$(get_database_directory "${database}")
+  hosts=$(<"${directory}/removed-hosts")
+  nodes=$(get_dropped_nodes "${directory}")
+  echo "Remove ${hosts//,/, } from database ${database}${nodes:+, dropping ${nodes//,/, }}"
+}
+
+remove_database_hosts() {
+  local database="$1"
+  local directory hosts findings record
+  directory=$(get_database_directory "${database}")
+  hosts=$(<"${directory}/removed-hosts")
+  findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+  if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
+  record=$(build_removal_record "${directory}")
+  put_removal_record "${database}" <<<"${record}"
+  update_database "${database}" "remove_host=${hosts//,/'&remove_host='}" "${directory}/removal.json"
+}
+
+# Verification repeats the note until the operator deletes its file.
+add_repair_note() {
+  local database="$1" note="$2"
+  run mkdir -p -- plan-recovery/repairs
+  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
+}
+
+# Prints what host removals have left to do for a database, one item per line.
+list_database_follow_ups() {
+  local database="$1" voters="$2"
+  local database_file="${SCRATCH}/sampled-${database}.json" repair_file="${DATA_DIR}/plan-recovery/repairs/${database}"
+  get_removal_record "${database}" "${database_file}" \
+    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg host "${HOST}" '
+      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
+      | ($removed[] | "\(.) was removed: once it has joined again, run if-needed/re-add-\(.)-on-\($host).sh"),
+        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
+          | "Patroni does not know etcd member \(.): run if-needed/re-add-\(.)-on-\($host).sh")'
+  if [[ -e "${repair_file}" ]]; then
+    sort -u -- "${repair_file}"
+    echo "repair the nodes with pgEdge ACE (table-diff, then table-repair), then delete ${repair_file}"
+  fi
+}
+
+# Prints the rows of the final table.
+build_database_report() {
+  local rows row database voters follow_ups unknown advice
+  rows=$(sample_databases)
+  if [[ -n "${rows}" ]]; then
+    voters=$(get_voters)
+    while read -r row; do
+      database=$(jq -r .id <<<"${row}")
+      follow_ups=$(list_database_follow_ups "${database}" "${voters}")
+      jq -c --arg follow_ups "${follow_ups}" '.notes += $follow_ups / "\n"' <<<"${row}"
+    done <<<"${rows}"
+  fi
+  has_marker from-backup || return 0
+  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
+  for database in ${unknown}; do
+    advice=$(describe_created_database "${database}")
+    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
+  done
+}
+
+# Formats the rows on standard input, with one line for each thing that is left to do.
+format_database_table() {
+  jq -sr '
+    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
+      (.[] | (.problems + .notes) as $items
+        | [.id, if .problems == [] then "ok" else "BROKEN" end,
+          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
+          ($items[1:][] | ["", "", "", "", "", .]))]
+    | (transpose | map(map(length) | max + 2)) as $widths
+    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
+}
+
+# Prints the final table, and sets DATABASE_ROWS.
+report_databases() {
+  local table line down database
+  DATABASE_ROWS=$(build_database_report)
+  if [[ -z "${DATABASE_ROWS}" ]]; then
+    info 'The cluster has no databases'
+    return 0
+  fi
+  if has_marker from-backup; then
+    down=$(jq -r 'select(.down).id' <<<"${DATABASE_ROWS}")
+    for database in ${down}; do print_deletion_commands "${database}"; done
+    DATABASE_ROWS=$(jq -c 'if .down then
+      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
+      else . end' <<<"${DATABASE_ROWS}")
+  fi
+  table=$(format_database_table <<<"${DATABASE_ROWS}")
+  while IFS= read -r line; do info "${line}"; done <<<"${table}"
+}
+
+# A subscription that gets a new slot looks healthy again, but never receives the rows that were written meanwhile.
+note_broken_subscriptions() {
+  local notes database note
+  notes=$(jq -r '.id as $id | .subscriptions[]? | select(.status == "down")
+    | "\($id) \(.subscriber) may be missing rows of \(.provider), because its subscription was down"' \
+    <<<"${DATABASE_ROWS}")
+  if [[ -z "${notes}" ]]; then return 0; fi
+  while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
+}
+
+require_healthy_databases() {
+  local broken unfinished
+  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${broken}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
+      'follow the table above, then run this script again'
+  fi
+  unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
+}
+
+verify_databases() {
+  report_databases
+  note_broken_subscriptions
+  require_healthy_databases
+}
+
+# Reads a database from standard input and prints its row of the table. Problems fail verification and notes
+# do not. Each argument lists ids, one per line.
+assess_database() {
+  local failed_before="$1" stopped="$2" lost="$3"
+  jq -c --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" --arg host "${HOST}" '
+    def listed($ids): IN(.id; $ids / "\n" | .[]);
+    def running: IN(.state; "available", "backing_up") and (.postgres.version or (.error // "") == "");
+    def excused: (running | not) and (listed($stopped) or listed($failed));
+    def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
+
+    [.instances[]?] as $instances
+    | [.spec.nodes[].name] as $nodes
+    | ($instances | map(select(running and .postgres.role == "primary"))) as $primaries
+    | ($instances | any(.spock.version)) as $spock
+    | [$primaries[] | select($spock) | . as $subscriber
+      | ($primaries[].node_name | select(. != $subscriber.node_name)) as $provider
+      | {$provider, subscriber: .node_name,
+        status: (first(.spock.subscriptions[]? | select(.provider_node == $provider).status) // "missing")}
+    ] as $subscriptions
+    | (.state == "failed" and listed($failed)) as $had_failed
+
+    | def state_problems:
+        # Since Control Plane 0.11, a stopped instance makes its database degraded.
+        select(.state == "available" or $had_failed
+          or (.state == "degraded" and any($instances[]; running | not)) | not)
+        | "the database is \(.state): see GET /v1/databases/\(.id)/tasks";
+      def instance_problems:
+        $instances[] | select(running or excused | not)
+        | if listed($lost) and $primaries != [] then
+            "\(.id) has no data on \($host): mount its disk, or rebuild it with if-needed/re-add-\($host)-on-\($host).sh"
+          elif listed($lost) then "\(.id) has no data on \($host): mount its disk, or restore a database backup"
+          else "\(.id) is \(.state)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)" end;
+      def node_problems:
+        $nodes[] as $node | ($instances | map(select(.node_name == $node))) as $members
+        | ($primaries | map(select(.node_name == $node)) | length) as $count
+        | select($count != 1 and (any($members[]; running) or ($members == [] and ($had_failed | not))))
+        | "\($node) has \($count) primaries: check patronictl list on its hosts";
+      def subscription_problems:
+        $subscriptions[] | select(.status == "replicating" or (.status == "missing" and $had_failed) | not)
+        | "replication from \(.provider) to \(.subscriber) is \(.status): check the Postgres log of \(.subscriber), "
+          + "and see Databases in the runbook";
+      def service_problems:
+        .service_instances[]? | select(.state == "running" or $had_failed | not)
+        | "service \(.service_id) is \(.state): check its log on \(.host_id)";
+
+    {
+      id,
+      primaries: ($primaries | ratio($nodes | length)),
+      replicas: (([.spec.nodes[].host_ids[1:][]] | length) as $total
+        | $instances | map(select(running)) - $primaries | ratio($total)),
+      replication: ($subscriptions | map(select(.status == "replicating"))
+        | ratio(if $spock then $nodes | length | . * (. - 1) else 0 end)),
+      $subscriptions,
+      down: ($instances != [] and all($instances[]; running or excused | not)),
+      problems: [state_problems, instance_problems, node_problems, subscription_problems, service_problems],
+      notes: [
+        (select($had_failed) | "the database had failed before the recovery"),
+        ($instances[] | select(excused)
+          | if listed($stopped) then "\(.id) was stopped on purpose: start it when you need it"
+            else "\(.id) had failed before the recovery" end)]
+    }'
+}
+
+# Prints the current row of every database. Fails if anything could not be read.
+get_database_rows() {
+  local databases database response stopped lost failed_before=''
+  if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
+  databases=$(list_databases) || return
+  for database in ${databases}; do
+    response=$(get_database "${database}") || return
+    echo "${response}" >"${SCRATCH}/sampled-${database}.json"
+    stopped='' lost=''
+    if jq -e 'any(.instances[]?; .state != "available")' <<<"${response}" >/dev/null; then
+      stopped=$(list_stopped_instances "${database}") || return
+      lost=$(list_lost_instances "${database}") || return
+    fi
+    assess_database "${failed_before}" "${stopped}" "${lost}" <<<"${response}" || return
+  done
+}
+
+# Reads all samples so far, each an array of rows, and prints the rows to report. A broken subscription shows
+# as replicating whenever its worker restarts, so a database with subscriptions needs 6 good samples in a row,
+# or 12 once one was seen down. Until then it is unconfirmed, and keeps the row of its last bad sample.
+summarize_samples() {
+  jq -sc '[last[].id as $id | map(.[] | select(.id == $id))
+    | (if last.subscriptions == [] then 1 elif any(.[].subscriptions[]; .status == "down") then 12
+      else 6 end) as $needed
+    | .[-$needed:] | map(select(.problems != [])) as $bad
+    | ($bad[-1] // last) + {unconfirmed: (last.problems == [] and ($bad != [] or length < $needed))}]'
+}
+
+# Samples the databases until all are confirmed healthy or the deadline passes, and prints their rows.
+sample_databases() {
+  local samples_file="${SCRATCH}/database-samples" started now rows summary waiting reported=''
+  local -r interval=5 # The Control Plane refreshes an instance's status this often.
+  # A database that looks healthy at the deadline may finish its samples, however slow the API is.
+  local extra_samples=12
+  : >"${samples_file}"
+  started=$(get_uptime)
+  while true; do
+    now=$(get_uptime)
+    if rows=$(get_database_rows 2>/dev/null); then
+      jq -sc . <<<"${rows}" >>"${samples_file}"
+      summary=$(summarize_samples <"${samples_file}")
+      waiting=$(jq -r --argjson left "$((started + DEADLINE_FRESH - now))" \
+        'map(select(.unconfirmed or (.problems != [] and $left > 0)).id) | join(", ")' <<<"${summary}")
+      if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH && extra_samples-- == 0)); then break; fi
+      if [[ "${waiting}" != "${reported}" ]]; then info "Watching the instances and subscriptions of ${waiting}"; fi
+      reported="${waiting}"
+    elif ((now - started >= DEADLINE_FRESH)); then
+      die 75 "could not read the databases from ${RECOVERY_API}" \
+        'check the Control Plane log, then run this script again'
+    fi
+    sleep "${interval}"
+  done
+  jq -c '.[] | if .unconfirmed and .problems == []
+    then .problems = ["too few samples to confirm replication"] else . end' \
+    <<<"${summary}"
+}
+
 # Prints the services of all databases as a JSON array, or nothing if there are none.
 get_database_services() {
   local service_ids
   local -a services
   service_ids=$(docker service ls --quiet --filter label=pgedge.database.id) || return
-  [[ -n "${service_ids}" ]] || return 0
+  if [[ -z "${service_ids}" ]]; then return 0; fi
   mapfile -t services <<<"${service_ids}"
   docker service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }

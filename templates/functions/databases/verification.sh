@@ -1,4 +1,4 @@
-# Verifies that every database has its primaries, replicas and subscriptions, and prints the final table.
+# Verifies that every database has its primaries, replicas and subscriptions.
 
 # Records the databases and instances that had already failed, so that they do not fail verification.
 record_database_state() {
@@ -61,7 +61,7 @@ assess_database() {
         | $instances | map(select(running)) - $primaries | ratio($total)),
       replication: ($subscriptions | map(select(.status == "replicating"))
         | ratio(if $spock then $nodes | length | . * (. - 1) else 0 end)),
-      subscriptions: [$subscriptions[].status],
+      $subscriptions,
       down: ($instances != [] and all($instances[]; running or excused | not)),
       problems: [state_problems, instance_problems, node_problems, subscription_problems, service_problems],
       notes: [
@@ -94,7 +94,8 @@ get_database_rows() {
 # or 12 once one was seen down. Until then it is unconfirmed, and keeps the row of its last bad sample.
 summarize_samples() {
   jq -sc '[last[].id as $id | map(.[] | select(.id == $id))
-    | (if last.subscriptions == [] then 1 elif any(.[].subscriptions[]; . == "down") then 12 else 6 end) as $needed
+    | (if last.subscriptions == [] then 1 elif any(.[].subscriptions[]; .status == "down") then 12
+      else 6 end) as $needed
     | .[-$needed:] | map(select(.problems != [])) as $bad
     | ($bad[-1] // last) + {unconfirmed: (last.problems == [] and ($bad != [] or length < $needed))}]'
 }
@@ -126,77 +127,4 @@ sample_databases() {
   jq -c '.[] | if .unconfirmed and .problems == []
     then .problems = ["too few samples to confirm replication"] else . end' \
     <<<"${summary}"
-}
-
-# Prints what host removals have left to do for a database, one item per line.
-list_database_follow_ups() {
-  local database="$1" voters="$2"
-  local database_file="${SCRATCH}/sampled-${database}.json" repair_file="${DATA_DIR}/plan-recovery/repairs/${database}"
-  get_removal_record "${database}" "${database_file}" \
-    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg host "${HOST}" '
-      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
-      | ($removed[] | "\(.) was removed: once it has joined again, run if-needed/re-add-\(.)-on-\($host).sh"),
-        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
-          | "Patroni does not know etcd member \(.): run if-needed/re-add-\(.)-on-\($host).sh")'
-  if [[ -e "${repair_file}" ]]; then
-    sort -u -- "${repair_file}"
-    echo "repair the nodes with pgEdge ACE (table-diff, then table-repair), then delete ${repair_file}"
-  fi
-}
-
-# Prints the rows of the final table.
-build_database_report() {
-  local rows row database voters follow_ups unknown advice
-  rows=$(sample_databases)
-  if [[ -n "${rows}" ]]; then
-    voters=$(get_voters)
-    while read -r row; do
-      database=$(jq -r .id <<<"${row}")
-      follow_ups=$(list_database_follow_ups "${database}" "${voters}")
-      jq -c --arg follow_ups "${follow_ups}" '.notes += $follow_ups / "\n"' <<<"${row}"
-    done <<<"${rows}"
-  fi
-  has_marker from-backup || return 0
-  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
-  for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
-    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
-  done
-}
-
-# Formats the rows on standard input, with one line for each thing that is left to do.
-format_database_table() {
-  jq -sr '
-    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-      (.[] | (.problems + .notes) as $items
-        | [.id, if .problems == [] then "ok" else "BROKEN" end,
-          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
-          ($items[1:][] | ["", "", "", "", "", .]))]
-    | (transpose | map(map(length) | max + 2)) as $widths
-    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
-}
-
-verify_databases() {
-  local rows table line down database broken unfinished
-  rows=$(build_database_report)
-  if [[ -z "${rows}" ]]; then
-    info 'The cluster has no databases'
-    return 0
-  fi
-  if has_marker from-backup; then
-    down=$(jq -r 'select(.down).id' <<<"${rows}")
-    for database in ${down}; do print_deletion_commands "${database}"; done
-    rows=$(jq -c 'if .down then
-      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
-      else . end' <<<"${rows}")
-  fi
-  table=$(format_database_table <<<"${rows}")
-  while IFS= read -r line; do info "${line}"; done <<<"${table}"
-  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${rows}")
-  if [[ -n "${broken}" ]]; then
-    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
-      'follow the table above, then run this script again'
-  fi
-  unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${rows}")
-  if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
 }

@@ -152,7 +152,10 @@ async function replicaLacksItsSlot(incident: Incident): Promise<void> {
     provider,
     `SELECT pg_create_logical_replication_slot('${slot}', 'spock_output')`,
   );
-  assert.match(await type('host-1', recover), /db1 +ok +2\/2 +1\/1 +2\/2/u);
+  assert.match(
+    await type('host-1', recover),
+    /db1 +ok +2\/2 +1\/1 +2\/2 +n2 may be missing rows of n1/u,
+  );
 }
 
 async function databaseLosesEveryNode(incident: Incident): Promise<void> {
