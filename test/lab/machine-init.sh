@@ -60,7 +60,8 @@ enter_disk() {
 configure_network() {
   local address
   ip link set lo up
-  until [[ -e /sys/class/net/eth0 ]]; do
+  # The kernel lists it in /sys before it can be configured.
+  until [[ -e /sys/class/net/eth0 ]] && ip link show eth0 >/dev/null 2>&1; do
     sleep 0.02
   done
   for address in ${ADDRESSES//,/ }; do

@@ -210,7 +210,10 @@ export async function startMachine(machine: Machine, init: readonly string[]): P
   const cable = ['link', 'add', port, 'netns', String(network.pid), 'type', 'veth'];
   await $({ quiet: true })`ip ${cable} peer name eth0 netns ${pid}`;
   const plug = `ip link set ${port} master lab0 && ip link set ${port} up`;
-  await must(outside(network, ['sh', '-c', plug]));
+  // The port vanishes with a machine that dies while it boots.
+  await must(outside(network, ['sh', '-c', plug])).catch(async (error: unknown) => {
+    throw (await startOf(pid)) === null ? new Error(await readLastLogs(machine)) : error;
+  });
   await recordNamespaces(state, pid);
   return pid;
 }
