@@ -44,6 +44,7 @@ select_run_to_prepare() {
   local state
   select_latest_run
   require_no_partial_rollback
+  if is_start_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
   if has_marker started && ! is_abandoned && load_credentials "${DATA_DIR}"; then
     state=$(probe_server "${HOST}")
     if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
@@ -51,6 +52,13 @@ select_run_to_prepare() {
   fi
   if has_marker started || is_abandoned; then select_next_run; fi
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
+}
+
+# Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
+is_start_interrupted() {
+  if ! has_marker started || ! has_marker id || is_abandoned; then return 1; fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  ! is_gate_open
 }
 
 require_no_partial_rollback() {
