@@ -34,7 +34,7 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
 @test "a rejected join token is reported, and the right one can be pasted" {
   world_before "${enter}"
   echo SWMTKN-1-wrong >"${WORLD}/disk/node-2/root/wrong-token"
-  fails 78 'could not join the Swarm' "${enter}" --swarm-token-file /root/wrong-token
+  fails 75 'could not join the Swarm' "${enter}" --swarm-token-file /root/wrong-token
   WORLD_INPUT="${WORLD}/disk/node-2/root/manager-token" applied "${enter}" --swarm-token-file -
 }
 

@@ -21,6 +21,23 @@ load case
   recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
 }
 
+@test "recover.sh finishes an interrupted phase 4 instead of starting a second recovery" {
+  world_before "${start}"
+  killed_at 'docker service update*' "${start}"
+  set_control_plane host-2 stuck
+  recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
+  assert [ ! -e "$(run_dir host-1 2)" ]
+}
+
+@test "the recovery is not finished while a planned join is outstanding" {
+  world_before guide-rejoin/07-join-on-host-2.sh
+  switch_on host-4
+  recovered host-1 'Next: 07-join-on-host-2.sh'
+  recovered host-1 'Next: 08-join-on-host-3.sh' --gone host-2
+  assert_output --partial 'bash recover.sh --gone host-2,host-3'
+  recovered host-1 'The recovery is finished' --gone host-2,host-3
+}
+
 @test "recover.sh --json names the next script, and changes nothing" {
   build_world "${three}"
   fingerprint >"${WORLD}/tmp/before"

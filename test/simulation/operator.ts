@@ -52,6 +52,13 @@ function runFirst({ command }: Situation, script: string): readonly Command[] {
     : [{ host: command.host, script, flags: {} }, command];
 }
 
+function typeCommand({ command }: Situation, typed: string): void {
+  runOnHost(
+    command.host,
+    `export DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/nonexistent; ${typed}`,
+  );
+}
+
 function powerOff(hosts: string): void {
   for (const host of hosts.split(/[, ]/u)) changeWorld(`switched_off ${host}`);
 }
@@ -76,10 +83,13 @@ function removeHosts(situation: Situation, hosts: readonly string[]): Command {
 /** Goes to a host or, if it no longer exists, takes the alternative that the script must have offered. */
 function goTo(situation: Situation, host: string): Command {
   if (fateOf(situation, host) !== 'gone') return recoverOn(host);
-  if (!situation.output.includes(`--gone ${host}`)) {
+  const offered = [...situation.output.matchAll(/--gone ([\w,-]+)/gu)]
+    .map(([, hosts = '']) => hosts.split(','))
+    .findLast((hosts) => hosts.includes(host));
+  if (offered === undefined) {
     throw new Finding(`the only advice is to go to ${host}, which no longer exists`);
   }
-  return removeHosts(situation, [host]);
+  return removeHosts(situation, offered);
 }
 
 /** Reactions to the last line of a successful run. */
@@ -145,6 +155,13 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
       return again(situation);
     },
   ],
+  [
+    /quorum is not lost: .* \(here: (.*?)\)\. /u,
+    (situation, typed) => {
+      typeCommand(situation, typed);
+      return 'quorum returned';
+    },
+  ],
   [/quorum is not lost/u, () => 'quorum returned'],
   [/Fix: keep that cluster and roll back here with (\S+),/u, runFirst],
   [/Fix: keep (?:it|that cluster);/u, () => []],
@@ -155,10 +172,7 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
   [
     /Fix: (?:start it if it is stopped \(|.* it cannot start: )?((?:docker service|docker kill|systemctl stop|rm -f) .*?)\)?, then run this/u,
     (situation, typed) => {
-      runOnHost(
-        situation.command.host,
-        `export DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/nonexistent; ${typed}`,
-      );
+      typeCommand(situation, typed);
       return waitAndRetry(situation);
     },
   ],
