@@ -29,9 +29,25 @@ select_source() {
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
     require_checksum "${planned_file}" "${planned_sha256}"
   elif [[ ! -e generated.config.json ]]; then
+    require_no_running_server
     die_with_backups "${DATA_DIR} holds no Control Plane data"
   fi
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
+}
+
+# A running server has newer data than any backup, and may already have been recovered. Without certificates, this
+# machine can only see that its peer port is open.
+require_no_running_server() {
+  local host listening
+  local -a peer_urls=()
+  for host in "${OTHER_SERVERS[@]}"; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
+  listening=$(get_listening 3 "${peer_urls[@]}")
+  for host in "${OTHER_SERVERS[@]}"; do
+    if is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then
+      die 75 "${DATA_DIR} holds no Control Plane data, but etcd is running on ${host}" \
+        "on ${host}, run bash recover.sh. If that host has already been recovered, run this script again in a minute"
+    fi
+  done
 }
 
 # After a second loss, the current data is newer than the snapshot that the inventory names.

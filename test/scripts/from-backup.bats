@@ -50,6 +50,13 @@ back_up_and_lose_quorum() {
   assert_voters host-1 host-2
 }
 
+@test "a new machine is sent to a running server before it is offered a backup" {
+  replace_machine host-1
+  set_control_plane host-2 stuck
+  refused 75 'holds no Control Plane data, but etcd is running on host-2' "${prepare}"
+  assert_fix 'on host-2, run bash recover.sh'
+}
+
 @test "a truncated archive, or one without this host's credentials, changes nothing on a new machine" {
   replace_machine host-1
   refused_with 78 "has host-1's credentials" "${prepare}" "${fenced[@]}" --from /root/host-2.tar

@@ -48,7 +48,7 @@ export function simulate(scenario: Scenario, print: (text: string) => void): End
     checkRefusal(result);
     for (const write of findReportedLosses(commandLine, result)) reportedLosses.add(write);
 
-    const outcome = `${command.host} ${command.script}: ${/^ERROR: .*/mu.exec(result.output)?.[0] ?? result.output.trimEnd().split('\n').at(-1)}`;
+    const outcome = `${command.host} ${commandLine}: ${/^ERROR: .*/mu.exec(result.output)?.[0] ?? result.output.trimEnd().split('\n').at(-1)}`;
     outcomes = faults.length > 0 || wasStalled ? [] : [...outcomes, outcome];
     if (
       outcomes.filter((other) => other === outcome).length >= repeatLimit ||
