@@ -990,6 +990,7 @@ select_run_to_prepare() {
   local state
   select_latest_run
   require_no_partial_rollback
+  if is_start_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
   if has_marker started && ! is_abandoned && load_credentials "${DATA_DIR}"; then
     state=$(probe_server "${HOST}")
     if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
@@ -997,6 +998,13 @@ select_run_to_prepare() {
   fi
   if has_marker started || is_abandoned; then select_next_run; fi
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
+}
+
+# Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
+is_start_interrupted() {
+  if ! has_marker started || ! has_marker id || is_abandoned; then return 1; fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  ! is_gate_open
 }
 
 require_no_partial_rollback() {
@@ -1063,6 +1071,10 @@ begin_run() {
   run mkdir -p -- "${RUN_DIR}"
   run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
+
+# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
+# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
+is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 # etcd cannot save a snapshot without quorum. So a temporary etcd does it, as a one-member cluster on a copy of the
 # data. Unlike member/snap/db, the result includes the write-ahead log and has a checksum.
@@ -1177,9 +1189,25 @@ select_source() {
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
     require_checksum "${planned_file}" "${planned_sha256}"
   elif [[ ! -e generated.config.json ]]; then
+    require_no_running_server
     die_with_backups "${DATA_DIR} holds no Control Plane data"
   fi
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
+}
+
+# A running server has newer data than any backup, and may already have been recovered. Without certificates, this
+# machine can only see that its peer port is open.
+require_no_running_server() {
+  local host listening
+  local -a peer_urls=()
+  for host in "${OTHER_SERVERS[@]}"; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
+  listening=$(get_listening 3 "${peer_urls[@]}")
+  for host in "${OTHER_SERVERS[@]}"; do
+    if is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then
+      die 75 "${DATA_DIR} holds no Control Plane data, but etcd is running on ${host}" \
+        "on ${host}, run bash recover.sh. If that host has already been recovered, run this script again in a minute"
+    fi
+  done
 }
 
 # After a second loss, the current data is newer than the snapshot that the inventory names.

@@ -87,7 +87,7 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
 )
 
 main() {
-  local row script role host subject when flags next=''
+  local row script role host subject when flags next='' pending_join=''
   start_in_bundle "$@"
   require_valid_host_options
   for row in "${SCRIPTS[@]}"; do
@@ -96,9 +96,13 @@ main() {
     if [[ "${host}" == "${HOST}" ]]; then
       if ! is_finished_phase "${script}" "${role}"; then run_script "${script}" "${role}" "${flags}"; fi
       FINISHED+=("${script}")
-      next=''
+      next="${pending_join}"
     else
       next="${next:-${row}}"
+      # Phase 8 passes without a removed host, even if the plan expects it to join again.
+      if [[ "${role}" == 'join' && "${HOST}" == "${RECOVERY_HOST}" ]] && is_removed "${subject}"; then
+        pending_join="${pending_join:-${row}}"
+      fi
       # Only right after this host has done its part is another one known to have work.
       if [[ -n "${LAST_APPLIED}" ]]; then break; fi
       if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then hand_over "${row}"; fi
@@ -251,7 +255,7 @@ finish_after_failure() {
 
 hand_over() {
   local row="$1"
-  local script role host subject command='bash recover.sh'
+  local script role host subject command='bash recover.sh' gone="${OPTIONS[--gone]:+${OPTIONS[--gone]},}"
   read -r script role host subject _ <<<"${row}"
   if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then
     info "${DATA_DIR_OF["${HOST}"]} holds no credentials. If its disk is only unmounted, mount it and run recover.sh again."
@@ -260,7 +264,7 @@ hand_over() {
   elif [[ "${role}" == 'client-join' ]]; then
     command+=" --join ${subject}"
   elif [[ "${host}" != "${RECOVERY_HOST}" ]]; then
-    info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --gone ${host}"
+    info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --gone ${gone}${host}"
   fi
   finish 0 elsewhere "Next: ${script}. Log in to ${host} (${ADDRESSES_OF["${host}"]%% *}) and run: ${command}" \
     "${script}" "${host}"

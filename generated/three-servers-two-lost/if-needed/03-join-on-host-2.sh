@@ -931,7 +931,7 @@ join_swarm() {
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   if [[ -s "${SCRATCH}/output" ]]; then
-    die 78 "could not join the Swarm at ${SWARM_MANAGER}: $(<"${SCRATCH}/output")" \
+    die 75 "could not join the Swarm at ${SWARM_MANAGER}: $(<"${SCRATCH}/output")" \
       'check the token and ports 2377 and 7946, or run docker swarm join yourself; then run this script again'
   fi
 }
