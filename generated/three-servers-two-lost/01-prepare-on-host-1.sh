@@ -108,8 +108,8 @@ apply() {
   elif [[ "${SOURCE}" == 'backup' ]]; then
     step "1.1, 1.2 Take the verified snapshot from ${BACKUP_FILE}" prepare_snapshot
   fi
-  # Databases are down from the revival until phase 4, so what is slow or can fail comes first.
-  if [[ "${SWARM_ACTION}" == 'revive' && "${SOURCE}" != 'restored' ]]; then
+  # Databases are down from a revival until phase 4, so what is slow or can fail comes first.
+  if [[ "${SOURCE}" != 'restored' ]]; then
     step '2.3, 2.4 Restore the snapshot next to the current data' \
       stage_restored_data --bump-revision 1000000000 --mark-compacted
   fi

@@ -82,7 +82,7 @@ preflight() {
 }
 
 apply() {
-  # If phase 1 revived the Swarm, it has already done this.
+  # Phase 1 has already done this, unless it had to save the snapshot a second time.
   if [[ ! -e "${RUN_DIR}/new" ]] && ! is_data_set_aside; then
     # Bump the revision, so that no watcher sees it go backwards.
     step "2.3, 2.4 Restore revision $(<"${RUN_DIR}/revision") as a new cluster, and set its owner" \

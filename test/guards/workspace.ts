@@ -20,12 +20,14 @@ const workspace = resolve('.cache/guards/repository');
 const outOfScope =
   /backup|rehears|timer|snapshot|database|remove|re-add|triage|watch|review|systemd|client-restart/u;
 
-/** The systemd functions are traced too, because guards that are in scope end in them. */
+/** These are traced too, because guards that are in scope end in them. */
+const traced = /^functions\/(systemd\/|databases\/report)/u;
+
 function readTemplates() {
   return fs
     .readdirSync('templates', { recursive: true, encoding: 'utf8' })
     .filter((file) => /\.sh(\.hbs)?$/u.test(file))
-    .filter((file) => file.startsWith('functions/systemd/') || !outOfScope.test(file))
+    .filter((file) => traced.test(file) || !outOfScope.test(file))
     .sort()
     .map((file) => {
       const source = fs.readFileSync(join('templates', file), 'utf8');

@@ -75,7 +75,7 @@ load ../scripts/case
 }
 
 @test "the restored data gets the original's SELinux label" {
-  world_before "${restore}"
+  world_before_full_restore
   mkdir -p "${WORLD}/selinux"
   echo 1 >"${WORLD}/selinux/enforce"
   echo "${WORLD}/selinux /sys/fs/selinux" >"${WORLD}/mounts"

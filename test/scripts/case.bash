@@ -65,10 +65,10 @@ world_after() {
   play "${earlier[@]}" "${1#"${bundle}/"}"
 }
 
-# Phase 1 has not revived the Swarm, so phase 2 still has to run etcdutl.
+# Phase 2 has to run etcdutl, as when phase 1 has saved its snapshot a second time.
 world_before_full_restore() {
   world_before "${restore}"
-  applied "${prepare}" "${fenced[@]}"
+  rm -r -- "$(run_dir host-1)/new"
 }
 
 # host-2 has been reattached, and host-3 has been removed.

@@ -92,6 +92,12 @@ load case
   assert [ ! -e "$(run_dir host-1)/${verify##*/}.done" ]
 }
 
+@test "a rerun verifies the databases again" {
+  world_after "${verify}"
+  in_world edit_database app '.state = "failed"'
+  refused 75 'these databases are not healthy: app' "${verify}"
+}
+
 @test "phase 8 refuses while a removed host serves, or may serve, the old cluster" {
   world_with_two_voters
   set_control_plane host-3 intact

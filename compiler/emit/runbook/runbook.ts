@@ -165,7 +165,8 @@ function listRemovalScripts(id: string, findScripts: FindScripts) {
 }
 
 /** Groups consecutive scripts on the same host: one step is one SSH session. */
-function groupSteps({ scripts, cluster, recovery }: Plan, summaries: ScriptSummaries) {
+function groupSteps(plan: Plan, summaries: ScriptSummaries) {
+  const { scripts, cluster, recovery } = plan;
   const hosts = new Map(cluster.hosts.map((host) => [host.id, host]));
   const groups: { id: string; scripts: Script[] }[] = [];
   for (const script of scripts.filter(({ when }) => when === 'always')) {
@@ -184,7 +185,7 @@ function groupSteps({ scripts, cluster, recovery }: Plan, summaries: ScriptSumma
         path,
         title: [summary.title],
         irreversible: summary.lasting ? [summary.lasting] : [],
-        duration: estimateDuration(role, recovery),
+        duration: estimateDuration(role, plan),
       };
     }),
   }));
@@ -197,8 +198,14 @@ function describePreparation(state: Host['state']): string {
 }
 
 /** Typical durations in the lab. */
-function estimateDuration(role: Role, { tokenWindow, restart }: Plan['recovery']): string {
+function estimateDuration(
+  role: Role,
+  { cluster, recovery: { tokenWindow, restart } }: Plan,
+): string {
   if (role === 'rewrite' && tokenWindow > 0) return `${tokenWindow + 2} to ${tokenWindow + 10} s`;
+  if (role === 'prepare') return '5 to 30 s, plus 10 s per GiB';
+  // On Swarm, phase 1 has already restored the snapshot.
+  if (role === 'restore' && cluster.orchestrator === 'swarm') return 'A few seconds';
   if (role === 'restore') return 'A few seconds, plus 6 s per GiB';
   if (role === 'verify' && restart !== 'none') return '30 s to 2 min';
   if (role === 'reattach' || role === 'join') return '20 s to 1 min';
