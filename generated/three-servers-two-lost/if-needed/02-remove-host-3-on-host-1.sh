@@ -777,7 +777,7 @@ forget_instance_resources() {
   local database="$1"
   local stored root
   stored=$(get_stored_value "/resource_state/${database}" | jq -c '.state.resources
-    |= with_entries(select(.key | test("^swarm.network$|^scheduler.job$|patroni_cluster$")))')
+    |= with_entries(select(.key | test("[.](network|job|patroni_cluster)$")))')
   if [[ -z "${stored}" ]]; then return 0; fi
   root=$(get_key_root)
   run etcdctl put "${root}/resource_state/${database}" <<<"${stored}"
