@@ -39,7 +39,6 @@ get_majority_advice() {
 # Saving a large snapshot takes minutes, in which a returning server may have restored quorum.
 require_no_new_leader() {
   local has_leader
-  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then return; fi
   has_leader=$(probe_leader "${CLIENT_URL}")
   if [[ "${has_leader}" == 'yes' ]]; then
     die 78 "${HOST} has a leader again: quorum is not lost" 'start the hosts that are still down'

@@ -221,3 +221,11 @@ load ../scripts/case
   refused 78 '2 of 3 voting members can run' "${prepare}"
   assert_fix 'docker service scale --detach control-plane_host-1=1'
 }
+
+@test "phase 1 also notices a leader if this host's member starts while the snapshot is saved" {
+  build_world "${three}"
+  stop_container host-1
+  fault 'etcdutl snapshot restore*' run 'put host/host-1/cp intact' 1
+  fails 78 'host-1 has a leader again: quorum is not lost' "${prepare}" "${fenced[@]}"
+  assert_not_ran 'M host-1 docker'
+}
