@@ -57,6 +57,7 @@ select_run_to_prepare() {
 # Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
 is_start_interrupted() {
   if ! has_marker started || ! has_marker id || is_abandoned; then return 1; fi
+  if compgen -G "${RUN_DIR}/*-start-on-*.done" >/dev/null; then return 1; fi # the gate may have been deleted since
   RECOVERY_ID=$(<"${RUN_DIR}/id")
   ! is_gate_open
 }

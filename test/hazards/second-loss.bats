@@ -82,3 +82,11 @@ load ../scripts/case
   applied total-loss/01-prepare-on-node-1.sh --fenced node-2,node-3
   assert_equal "$(get_revision "$(run_dir node-1 2)/snapshot.db")" 1000004000
 }
+
+@test "a second loss starts a new recovery even if the first one's gate was deleted" {
+  world_after "${verify}"
+  rm -r -- "$(here plan-recovery/joined)"
+  lose_hosts host-2 host-3
+  applied "${prepare}" "${fenced[@]}"
+  assert_equal "$(get_revision "$(run_dir host-1 2)/snapshot.db")" 1000004321
+}
