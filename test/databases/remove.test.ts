@@ -172,6 +172,7 @@ test.each([undefined, 'systemd'] as const)(
     // Once its resources are forgotten, nothing else shows that n1 has lost its data too.
     cluster.database.spec = shownSpec;
     loseInstanceData();
+    expectExit(await remove(), 78, 'has no data on host-1', 'mount the missing disk');
     cluster.task = { status: 'failed' };
     expectExit(await remove('--delete-database', 'db1'), 1, 'the deletion of db1 failed');
     cluster.task = { status: 'completed' };
