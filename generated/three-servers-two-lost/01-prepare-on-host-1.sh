@@ -804,7 +804,6 @@ get_majority_advice() {
 # Saving a large snapshot takes minutes, in which a returning server may have restored quorum.
 require_no_new_leader() {
   local has_leader
-  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then return; fi
   has_leader=$(probe_leader "${CLIENT_URL}")
   if [[ "${has_leader}" == 'yes' ]]; then
     die 78 "${HOST} has a leader again: quorum is not lost" 'start the hosts that are still down'
@@ -1003,6 +1002,7 @@ select_run_to_prepare() {
 # Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
 is_start_interrupted() {
   if ! has_marker started || ! has_marker id || is_abandoned; then return 1; fi
+  if compgen -G "${RUN_DIR}/*-start-on-*.done" >/dev/null; then return 1; fi # the gate may have been deleted since
   RECOVERY_ID=$(<"${RUN_DIR}/id")
   ! is_gate_open
 }

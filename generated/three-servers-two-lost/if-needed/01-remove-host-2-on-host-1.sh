@@ -749,9 +749,9 @@ require_consent_to_delete() {
     fi
   done
   if [[ -n "${unconfirmed}" ]]; then
-    die 78 "every node of ${unconfirmed} is on a host that is gone" \
-      "bring one of those hosts back if you can. Otherwise add --delete-database ${affected}, and afterwards create \
-each database again from its own backup"
+    die 78 "every node of ${unconfirmed} is on a host that is gone, or has no data on ${HOST}" \
+      "bring one of those hosts back, or mount the missing disk, if you can. Otherwise add \
+--delete-database ${affected}, and afterwards create each database again from its own backup"
   fi
 }
 
