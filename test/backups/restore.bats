@@ -107,7 +107,8 @@ repack() (
   cp "${BACKUPS}/manual.db" "${bad}"
   corrupt "${bad}" 'known value'
   refuses 78 'its checksum does not match' "${bad}"
-  head -c 12288 "${BACKUPS}/manual.db" >"${bad}"
+  # Only the two meta pages: so small a database can have all of its data in the third.
+  head -c 8192 "${BACKUPS}/manual.db" >"${bad}"
   refuses 78 'etcdutl cannot read it' "${bad}"
   restores "${BACKUPS}/manual.db"
 }
