@@ -131,7 +131,7 @@ check 'plan compile as another user' plan compile ../inventory.json --out recove
 check 'the bundle is complete' as_nobody sh -c 'cd recovery && sha256sum --quiet --check SHA256SUMS'
 check 'it matches the committed example' diff -r "${home}/recovery" \
   generated/three-servers-two-lost
-manual() { man --warnings -E UTF-8 -l "${prefix}/share/man/man1/plan.1" | grep -q 'plan compile'; }
+manual() { man --warnings -E UTF-8 -l "${prefix}/share/man/man1/plan.1" | grep 'plan compile' >/dev/null; }
 check 'the manual page is installed' manual
 completion() {
   plan completion bash >"${workdir}/completion"

@@ -14,13 +14,13 @@ export function signManifest(manifest: string, key: string): { readonly text: st
   return inFolder((folder) => {
     const file = join(folder, manifestName);
     writeFileSync(file, manifest);
-    const ran = keygen(['-Y', 'sign', '-n', namespace, '-f', key, file], null);
-    if (!ran.ok) return ran.message;
+    const { status, message } = runKeygen(['-Y', 'sign', '-n', namespace, '-f', key, file], null);
+    if (status !== 0) return message;
     return { text: readFileSync(join(folder, signatureName), 'utf8') };
   });
 }
 
-/** `ran` is false if ssh-keygen could not be started. */
+/** `ran` is false if ssh-keygen could not be started, or was killed. */
 export interface SignatureAnswer {
   readonly valid: boolean;
   readonly ran: boolean;
@@ -37,26 +37,25 @@ export function checkSignature(
     const file = join(folder, signatureName);
     writeFileSync(file, signature);
     const names = ['-f', allowed, '-I', identity, '-n', namespace, '-s', file];
-    const ran = keygen(['-Y', 'verify', ...names], manifest);
-    return { valid: ran.ok, ran: ran.started, message: ran.message };
+    const { status, message } = runKeygen(['-Y', 'verify', ...names], manifest);
+    return { valid: status === 0, ran: status !== null, message };
   });
 }
 
 /** With null input, stdin is inherited for the passphrase prompt. */
-function keygen(argv: readonly string[], input: string | null) {
-  const ran = spawnSync('ssh-keygen', argv, {
+function runKeygen(argv: readonly string[], input: string | null) {
+  const { status, signal, error, stdout, stderr } = spawnSync('ssh-keygen', argv, {
     encoding: 'utf8',
     ...(input === null ? { stdio: ['inherit', 'pipe', 'pipe'] } : { input, timeout: 30_000 }),
   });
-  const words = `${ran.stderr ?? ''}${ran.stdout ?? ''}`
-    .trim()
-    .split(/\s*\n\s*/u)
-    .join('; ');
-  return {
-    ok: ran.status === 0,
-    started: ran.error === undefined,
-    message: ran.error === undefined ? words : `ssh-keygen cannot be run: ${ran.error.message}`,
-  };
+  // An exit status outranks an error: ssh-keygen rejects a malformed signature without reading its
+  // input, which Node may report as EPIPE.
+  if (status !== null) {
+    return { status, message: `${stderr}${stdout}`.trim().replaceAll(/\s*\n\s*/gu, '; ') };
+  }
+  const reason =
+    error === undefined ? `was killed by ${signal}` : `cannot be run: ${error.message}`;
+  return { status, message: `ssh-keygen ${reason}` };
 }
 
 function inFolder<Result>(use: (folder: string) => Result): Result {

@@ -18,13 +18,14 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { afterAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Contents, emitBundle, withTools } from '../../../compiler/bundle/bundle.ts';
 import { deliverBundle } from '../../../compiler/bundle/deliver.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { sha256 } from '../../../compiler/io/sha256.ts';
 import { writeArchive } from '../../../compiler/pack/archive.ts';
 import { packBundle } from '../../../compiler/pack/pack.ts';
+import { checkSignature } from '../../../compiler/pack/sign.ts';
 import { type Entry, endOfArchive, entryBlocks, isSafePath } from '../../../compiler/pack/tar.ts';
 import { verifyBundle } from '../../../compiler/pack/verify.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
@@ -446,6 +447,25 @@ describe('signatures', () => {
     expect(await codesOf(on, { signer })).toEqual(['1', 'BUN042']);
     rmSync(join(on, 'SHA256SUMS.sig'));
     expect(await codesOf(on, { signer })).toEqual(['1', 'BUN042']);
+  });
+
+  test('a malformed signature is invalid, even if ssh-keygen exits before reading the manifest', () => {
+    const largerThanAPipe = 'x'.repeat(4 * 1024 * 1024);
+    expect(checkSignature(largerThanAPipe, 'no signature', signer)).toMatchObject({
+      valid: false,
+      ran: true,
+    });
+  });
+
+  test('an ssh-keygen that is killed has not checked the signature', () => {
+    writeFileSync(join(place, 'ssh-keygen'), '#!/bin/sh\nkill -KILL $$\n', { mode: 0o755 });
+    vi.stubEnv('PATH', place);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    expect(checkSignature('', 'no signature', signer)).toEqual({
+      valid: false,
+      ran: false,
+      message: 'ssh-keygen was killed by SIGKILL',
+    });
   });
 
   test('BUN040: no key; BUN043: no ssh-keygen', async () => {
