@@ -247,6 +247,7 @@ test('survivors that differ need confirmation, and verification repeats the repa
     await call('verify', 'verify_databases'),
     0,
     finding,
+    /db1 +REPAIR/u,
     're-add-host-2-on-host-1.sh',
     'work that is left for db1',
   );

@@ -40,7 +40,7 @@ test('once a broken subscription runs again, the table still asks for the repair
   cluster.samples = [readRecording('broken-subscription')];
   expectExit(await verify(), 75);
   cluster.samples = [];
-  expectExit(await verify(), 0, /db2 +ok .* n1 may be missing rows of n2/u, 'table-repair');
+  expectExit(await verify(), 0, /db2 +REPAIR .* n1 may be missing rows of n2/u, 'table-repair');
 });
 
 test('a subscription that was down passes after twelve good samples', async () => {

@@ -98,6 +98,18 @@ load case
   refused 75 'these databases are not healthy: app' "${verify}"
 }
 
+@test "a subscription that breaks after phase 8 is still listed for repair once it runs again" {
+  local status_field='.instances[0].spock.subscriptions[0].status'
+  world_after "${verify}"
+  in_world edit_database app "${status_field} = \"down\""
+  allowed "${verify}"
+  fails 75 'these databases are not healthy: app' "${verify}"
+  refused 75 'these databases are not healthy: app' "${verify}"
+  in_world edit_database app "${status_field} = \"replicating\""
+  already_done "${verify}"
+  assert_line --regexp 'app +REPAIR .* n1 may be missing rows of n2'
+}
+
 @test "phase 8 refuses while a removed host serves, or may serve, the old cluster" {
   world_with_two_voters
   set_control_plane host-3 intact

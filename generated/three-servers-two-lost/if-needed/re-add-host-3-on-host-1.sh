@@ -884,29 +884,36 @@ add_repair_note() {
 # Prints what host removals have left to do for a database, one item per line.
 list_database_follow_ups() {
   local database="$1" voters="$2"
-  local database_file="${SCRATCH}/sampled-${database}.json" repair_file="${DATA_DIR}/plan-recovery/repairs/${database}"
+  local database_file="${SCRATCH}/sampled-${database}.json"
   get_removal_record "${database}" "${database_file}" \
     | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg host "${HOST}" '
       ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
       | ($removed[] | "\(.) was removed: once it has joined again, run if-needed/re-add-\(.)-on-\($host).sh"),
         (select(.voters) | ($voters / "\n" - .voters - $removed)[]
           | "Patroni does not know etcd member \(.): run if-needed/re-add-\(.)-on-\($host).sh")'
-  if [[ -e "${repair_file}" ]]; then
-    sort -u -- "${repair_file}"
-    echo "repair the nodes with pgEdge ACE (table-diff, then table-repair), then delete ${repair_file}"
-  fi
+}
+
+# Prints the repair notes of a database, and what to do about them.
+list_repairs() {
+  local database="$1"
+  local file="${DATA_DIR}/plan-recovery/repairs/${database}"
+  if [[ ! -e "${file}" ]]; then return 0; fi
+  sort -u -- "${file}"
+  echo "repair the nodes with pgEdge ACE (table-diff, then table-repair), then delete ${file}"
 }
 
 # Prints the rows of the final table.
 build_database_report() {
-  local rows row database voters follow_ups unknown advice
+  local rows row database voters follow_ups repairs unknown advice
   rows=$(sample_databases)
   if [[ -n "${rows}" ]]; then
     voters=$(get_voters)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
       follow_ups=$(list_database_follow_ups "${database}" "${voters}")
-      jq -c --arg follow_ups "${follow_ups}" '.notes += $follow_ups / "\n"' <<<"${row}"
+      repairs=$(list_repairs "${database}")
+      jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
+        '.notes += $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
     done <<<"${rows}"
   fi
   has_marker from-backup || return 0
@@ -922,7 +929,7 @@ format_database_table() {
   jq -sr '
     [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
       (.[] | (.problems + .notes) as $items
-        | [.id, if .problems == [] then "ok" else "BROKEN" end,
+        | [.id, if .problems != [] then "BROKEN" elif .needs_repair then "REPAIR" else "ok" end,
           (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
           ($items[1:][] | ["", "", "", "", "", .]))]
     | (transpose | map(map(length) | max + 2)) as $widths
@@ -949,11 +956,21 @@ report_databases() {
 }
 
 # A subscription that gets a new slot looks healthy again, but never receives the rows that were written meanwhile.
-note_broken_subscriptions() {
+# Prints a database and a note for each subscription that is down, unless it has been noted.
+list_new_repair_notes() {
   local notes database note
   notes=$(jq -r '.id as $id | .subscriptions[]? | select(.status == "down")
     | "\($id) \(.subscriber) may be missing rows of \(.provider), because its subscription was down"' \
     <<<"${DATABASE_ROWS}")
+  if [[ -z "${notes}" ]]; then return 0; fi
+  while read -r database note; do
+    if ! grep -qsxF -- "${note}" "plan-recovery/repairs/${database}"; then echo "${database} ${note}"; fi
+  done <<<"${notes}"
+}
+
+note_broken_subscriptions() {
+  local notes database note
+  notes=$(list_new_repair_notes)
   if [[ -z "${notes}" ]]; then return 0; fi
   while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
 }
@@ -970,7 +987,7 @@ require_healthy_databases() {
 }
 
 verify_databases() {
-  report_databases
+  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has sampled them in its preflight checks
   note_broken_subscriptions
   require_healthy_databases
 }

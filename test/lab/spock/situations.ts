@@ -67,7 +67,7 @@ async function oneHostIsReplaced(incident: Incident): Promise<void> {
   await replaceHost(stage, cluster, 'host-3', bundle);
   await pullPostgres(cluster, 'host-3');
   await bringBack(incident, ['host-3']);
-  assert.match(await type('host-1', recover), /re-add-host-3-on-host-1\.sh/u);
+  assert.match(await type('host-1', recover), /db1 +REPAIR .*re-add-host-3-on-host-1\.sh/u);
   await reAdd(incident, 'host-3', '');
 }
 
@@ -154,7 +154,7 @@ async function replicaLacksItsSlot(incident: Incident): Promise<void> {
   );
   assert.match(
     await type('host-1', recover),
-    /db1 +ok +2\/2 +1\/1 +2\/2 +n2 may be missing rows of n1/u,
+    /db1 +REPAIR +2\/2 +1\/1 +2\/2 +n2 may be missing rows of n1/u,
   );
 }
 
