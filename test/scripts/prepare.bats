@@ -117,6 +117,45 @@ salvage_fails() {
   assert_not_ran 'etcdutl snapshot restore'
 }
 
+@test "after a revival, Postgres is shut down before its container is killed" {
+  build_world "${three}"
+  applied "${prepare}" "${fenced[@]}"
+  assert_order 'ss --kill .*2377' 'docker swarm init --force-new-cluster' 'docker service scale .*host-3=0' \
+    'pg_ctl.*stop' 'docker kill postgres-host-1'
+}
+
+leaves_container_to_docker() {
+  build_world "${three}"
+  fault 'docker exec *pg_ctl*' "$@"
+  applied "${prepare}" "${fenced[@]}"
+  assert_ran 'pg_ctl'
+  assert_not_ran 'docker kill postgres-'
+}
+
+while IFS='|' read -r situation action argument; do
+  bats_test_function --description "a database container is not killed if ${situation}" -- \
+    leaves_container_to_docker "${action}" "${argument}"
+done <<'CASES'
+Postgres is still shutting down|answer|pg_ctl: server is running
+its image has no pg_ctl|fail|127 pg_ctl: not found
+Docker does not answer|hang|
+CASES
+
+@test "the revival goes ahead if the manager's connections cannot be closed" {
+  build_world "${three}"
+  echo '{"ListenAddr":"[::]:12377"}' >"${WORLD}/disk/host-1/var/lib/docker/swarm/docker-state.json"
+  fault 'ss *' fail '1 Operation not supported'
+  applied "${prepare}" "${fenced[@]}"
+  assert_order 'ss --kill .*:12377$' 'docker swarm init --force-new-cluster'
+}
+
+@test "databases are left alone while the Swarm has a leader" {
+  world_after "${prepare}"
+  clear_journal
+  applied "${prepare}" "${fenced[@]}"
+  assert_not_ran 'ss --kill|pg_ctl|docker kill postgres-'
+}
+
 @test "a restore that fails leaves the Swarm and its databases alone" {
   build_world "${three}"
   fault 'etcdutl snapshot restore*' fail '1 Error: no space left on device'

@@ -110,9 +110,38 @@ revive_swarm() {
        "--data-path-addr": .DataPathAddr, "--data-path-port": .DataPathPort}
     | to_entries[] | select(.value) | .key, .value' "${docker_root}/swarm/docker-state.json")
   mapfile -t settings <<<"${listing}"
+  close_manager_connections "${docker_root}"
   run docker swarm init --force-new-cluster "${settings[@]}"
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
+}
+
+# Docker waits 8 s for the lost nodes to close their connections to its manager port. This only saves that time, and
+# not every kernel supports it. Nodes that are up reconnect.
+close_manager_connections() {
+  local docker_root="$1"
+  local port
+  port=$(jq -r '.ListenAddr // "" | (capture(":(?<port>[1-9][0-9]*)$").port // 2377)' \
+    "${docker_root}/swarm/docker-state.json")
+  run ss --kill --tcp state established "sport = :${port}" || true
+}
+
+# After a revival, Docker gives each container 10 s to stop. Without etcd, Patroni uses them all, and Postgres is
+# usually killed. A clean shutdown spares it crash recovery, and lets Swarm's restart delay pass during phases 2 to 4.
+stop_database_containers() (
+  local containers id
+  containers=$(docker ps --quiet --filter label=pgedge.component=postgres)
+  for id in ${containers}; do stop_database_container "${id}" & done
+  wait
+)
+
+# Leaves the container to Docker, unless its Postgres is known to have stopped.
+stop_database_container() {
+  local id="$1"
+  local status=0 not_running=3
+  run with_timeout 10 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
+    sh -c 'pg_ctl stop --mode fast --timeout 5; pg_ctl status' || status=$?
+  if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
 }
 
 # Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the

@@ -10,6 +10,11 @@ respond_for_postgres() {
       load cluster
       if runs_postgres "${WORLD_HOST}"; then printf 'postgres-%s\n' "${WORLD_HOST}"; fi
       ;;
+    'exec --env')
+      [[ "$*" == *'pg_ctl stop'*'; pg_ctl status' ]] || unsupported "$*"
+      return 3 # not running
+      ;;
+    'kill '*) ;; # Swarm replaces it
     'exec '*) run_psql "$@" ;;
     'service ls')
       for host in "${STATE_DIR}"/database-service/*; do

@@ -2,7 +2,8 @@
 # docker: the commands that read. Objects have the Engine's JSON shape, reduced to the fields that matter here.
 
 is_mutation() {
-  [[ "$1" == kill || "${2:-}" =~ ^(update|scale|init|leave|demote|promote|rm|deploy)$ ]] && [[ "$*" != *plan-recovery-query* ]]
+  if [[ "$*" == *plan-recovery-query* ]]; then return 1; fi
+  [[ "$1" == kill || "$*" == *'pg_ctl stop'* || "${2:-}" =~ ^(update|scale|init|leave|demote|promote|rm|deploy)$ ]]
 }
 
 daemon_error() {

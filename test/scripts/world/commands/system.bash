@@ -3,6 +3,7 @@
 
 is_mutation() {
   local argument
+  if [[ "${COMMAND} ${1:-}" == 'ss --kill' ]]; then return 0; fi
   [[ "${COMMAND}" =~ ^(mv|cp|ln|rm|rmdir|mkdir|chmod|chown|chcon|touch|rsync)$ ]] || return 1
   # What a script keeps in memory is not part of the world.
   if [[ "${*: -1}" == /dev/* && "${COMMAND}" != mv && "${COMMAND}" != rm ]]; then return 1; fi
@@ -15,7 +16,7 @@ is_mutation() {
 respond() {
   case "${COMMAND}" in
     df | dpkg-query) "fake_${COMMAND//-/_}" "$@" ;;
-    rsync) ;;
+    rsync | ss) ;;
     flock) exec flock --timeout 0.3 "${@:3}" ;;
     hostname) printf '%s\n' "${WORLD_HOST}" ;;
     touch) if [[ " $*" =~ \ (-r|--reference) ]]; then exec touch "$@"; else exec touch -d "@${CLOCK}" "$@"; fi ;;
