@@ -6,14 +6,14 @@ import { join, relative } from 'node:path';
 import { ask, type Cluster, credentialsOf, etcdctl, type Host, statusOf } from './cluster.ts';
 import { rootOf, run } from './machines.ts';
 
-/** One file: its place, which file it is (inode and birth), its content where it is small. */
+/** A file's path, its identity (inode and birth time) and, if it is small, its content. */
 export type FileMark = {
   readonly path: string;
   readonly identity: string;
   readonly sha256: string | null;
 };
 
-/** A service as Swarm stores it, without what only counts restarts. */
+/** A service as Swarm stores it, without its restart counter. */
 export type ServiceSpec = {
   readonly replicas: number;
   readonly constraints: readonly string[];
@@ -21,7 +21,7 @@ export type ServiceSpec = {
   readonly labels: Readonly<Record<string, string>>;
   readonly image: string;
   readonly mounts: readonly string[];
-  /** Nanoseconds until Swarm starts a task again; without a value 5 s. */
+  /** The restart delay in nanoseconds, 5 s by default. */
   readonly restartDelay: number;
 };
 
@@ -95,7 +95,7 @@ type RawSpec = {
   };
 };
 
-/** What listens on a machine, as `address:port`. */
+/** The listening sockets of a machine, as `address port`. */
 export async function listeners(host: Host): Promise<readonly string[]> {
   const answer = await run(host.machine, [
     'ss',
@@ -105,7 +105,7 @@ export async function listeners(host: Host): Promise<readonly string[]> {
     '--numeric',
   ]);
   const places = answer.stdout.split('\n').map((line) => line.trim().split(/\s+/)[3] ?? '');
-  // Patroni's and Docker's own short-lived local ports are nobody else's business.
+  // Ignore the short-lived local ports of Patroni and Docker.
   return [...new Set(places.filter((place) => place !== ''))].sort();
 }
 
@@ -123,7 +123,7 @@ async function secretsOf(cluster: Cluster, manager: Host): Promise<readonly stri
   return secrets.filter((secret) => secret.length > 8);
 }
 
-/** Everything a recovery that touches no database leaves as it was. */
+/** The parts of a database that a recovery must not change. */
 export async function databasesOf(cluster: Cluster, asked: Host): Promise<string> {
   const { status, body } = await ask(cluster, asked, 'GET', '/v1/databases');
   if (status !== 200) throw new Error(`${asked.id} reports no databases: ${status}`);
@@ -162,7 +162,7 @@ async function mark(folder: string, path: string): Promise<FileMark> {
 export const dataFiles = (host: Host): Promise<readonly FileMark[]> =>
   filesBelow(join(rootOf(host.machine), host.dataDirectory));
 
-/** A number that grows with each write that a watcher of the cluster would see, or null. */
+/** The highest revision that a watcher of the cluster could have seen, or null. */
 export async function pulse(host: Host, beat: number): Promise<number | null> {
   const put = ['put', '/plan-lab/pulse', String(beat), '--write-out', 'json'];
   const answer = await etcdctl(host, [...put, '--command-timeout', '1s', '--dial-timeout', '1s']);

@@ -28,11 +28,11 @@ import { rootOf } from './machines.ts';
 import { changesOf, type Operator, recoveryHostOf, runScript, scriptOf } from './operator.ts';
 import { linesWith, type Recording } from './recorder.ts';
 
-/** What a scenario expects at its end, where it departs from "everything as before". */
+/** The differences from the original cluster that a scenario expects at its end. */
 export type Expectation = {
-  /** Hosts that belong to the cluster at the end; all of them unless said otherwise. */
+  /** Hosts that belong to the cluster at the end; all of them by default. */
   readonly hosts?: readonly string[];
-  /** Hosts whose machine is another one now: node id and old files are gone with the old disk. */
+  /** Hosts that were replaced, and so have a new node id and none of their old files. */
   readonly replaced?: readonly string[];
   /** Known keys that the stated loss covers. */
   readonly lostKeys?: readonly string[];
@@ -188,7 +188,7 @@ async function verifyServices(
   return `${now.size} services: replicas, place, environment, labels, image, mounts, restart delay`;
 }
 
-/** A service without what phase 4 has added to it, all of which must be there. */
+/** Checks that a service has everything that phase 4 adds, and returns it without that. */
 function withoutMark(spec: ServiceSpec): ServiceSpec {
   const added = 'PGEDGE_ETCD_MODE=server';
   const { 'plan.recovery.env': mark, ...labels } = spec.labels;
@@ -206,7 +206,7 @@ function withoutMark(spec: ServiceSpec): ServiceSpec {
 
 async function verifyListeners(host: Host, baseline: Baseline): Promise<string> {
   const before = baseline.ports.get(host.id) ?? [];
-  // Swarm's own port opens again when the node is a manager again, which takes its time.
+  // The manager port reopens only once the node has been promoted again.
   const missingIn = (places: readonly string[]) =>
     before.filter((place) => !places.includes(place) && !place.endsWith(':2377'));
   let now = await listeners(host);
@@ -223,7 +223,7 @@ async function verifyListeners(host: Host, baseline: Baseline): Promise<string> 
 }
 
 /**
- * Each file that was there before is there still: as itself somewhere, or as the same content. Only the
+ * Every original file still exists, moved or copied if not in place. Only the
  * phase 1 checkpoint is rewritten.
  */
 async function verifyKept(host: Host, before: readonly FileMark[]): Promise<string> {
@@ -244,10 +244,10 @@ async function verifyKept(host: Host, before: readonly FileMark[]): Promise<stri
 const productOwned =
   /(^|\/)(before|copy|half|new|undone|half-joined-\d+)\/|\/(generated\.config\.json|config)$|\.(db|tar)$/;
 
-/** Where the owner of a machine, and a script in a hurry, could have left a file. */
+/** Directories in which a script could have left a file. */
 const ordinaryFolders = ['etc', 'home', 'mnt', 'opt', 'root', 'srv', 'var/log', 'var/tmp'];
 
-/** A machine without power: no secret is on its disk, apart from the product's and Docker's files. */
+/** Checks that a powered-off disk holds no secret outside the product's and Docker's files. */
 export async function verifyNoSecretsOnDisk(host: Host, baseline: Baseline): Promise<Proof> {
   if (host.machine.power.pid !== null) throw new Error(`${host.id} is on`);
   let scanned = Number.parseInt(await verifyNoSecretsInFiles(host, baseline), 10);
@@ -277,7 +277,7 @@ async function scanForSecrets(folder: string, secrets: readonly string[]): Promi
   return scanned;
 }
 
-/** Phase 1 has stated a revision up to which nothing is lost; so everything acknowledged by then is there. */
+/** Every write acknowledged up to the revision that phase 1 reported must be present. */
 export function verifyLoss(operator: Operator, baseline: Baseline, expected: Expectation): Proof {
   const { path } = scriptOf(operator.bundle, 'prepare');
   const ran = operator.runs.filter((one) => one.path === path).map(({ output }) => output);
@@ -299,7 +299,7 @@ export async function verifySecondRuns(operator: Operator): Promise<Proof> {
   const watched = servers[0];
   const before = watched === undefined ? '' : JSON.stringify(await membersOf(watched));
   const again: string[] = [];
-  // One that has refused does so again, and a host that has joined since its removal is not removed.
+  // A script that refused will refuse again, and a host that has rejoined must not be removed.
   const mayRefuse = (path: string): boolean =>
     firstRuns.some((ran) => ran.path === path && ran.status === 78) ||
     operator.bundle.scripts.some((one) => one.path === path && one.when === 'if-needed');
@@ -315,7 +315,7 @@ export async function verifySecondRuns(operator: Operator): Promise<Proof> {
   return `second run of ${paths.length} scripts: already done, nothing changed`;
 }
 
-/** No secret in any program's arguments, nor in what the scripts said. */
+/** No secret appears in any command line or script output. */
 export function verifyNoSecretShown(
   operator: Operator,
   baseline: Baseline,

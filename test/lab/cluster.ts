@@ -149,7 +149,7 @@ export async function restartDocker(cluster: Cluster, host: Host): Promise<void>
 
 async function importImage(cluster: Cluster, machine: Machine): Promise<void> {
   const tar = join(rootOf(machine), 'var/tmp/control-plane.tar');
-  // A hard link where both lie on one file system: the machine only reads it once.
+  // Use a hard link where possible: the machine only reads the file.
   await runHere(['cp', '--link', cluster.controlPlane.image, tar]).catch(() =>
     runHere(['cp', cluster.controlPlane.image, tar]),
   );
@@ -255,7 +255,7 @@ export function hostOf(cluster: Cluster, id: string): Host {
 const joinHostPort = (address: string, port: number): string =>
   address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
 
-/** An answer of the API: status 0 where none came. */
+/** An API response, with status 0 if there was none. */
 export type Answer = { readonly status: number; readonly body: unknown; readonly text: string };
 
 /** One request from the operator's workstation to a host's API. */
@@ -323,7 +323,7 @@ export async function joinHost(cluster: Cluster, member: Host, host: Host): Prom
   await mustAnswer(cluster, host, 'POST', '/v1/cluster/join', [204], token);
 }
 
-/** A host record as far as the lab reads it. */
+/** The fields of a host entry that the lab reads. */
 export type HostRecord = {
   readonly id: string;
   readonly etcd_mode?: string;
@@ -357,12 +357,12 @@ export async function waitHealthy(
   });
 }
 
-/** Text of a file on a machine's disk, also while it is off. */
+/** Reads a file from a machine's disk, even while it is off. */
 function fileOn(host: Host, ...path: readonly string[]): Promise<string> {
   return readFile(join(rootOf(host.machine), host.dataDirectory, ...path), 'utf8');
 }
 
-/** User and password a host's Control Plane made for itself; they enter environments only. */
+/** The etcd credentials of a host. They are only ever passed in the environment. */
 export async function credentialsOf(
   host: Host,
 ): Promise<{ readonly user: string; readonly password: string }> {
@@ -478,8 +478,8 @@ export async function statusOf(
 }
 
 /**
- * What an etcd member says of itself without a quorum and without a login: whether it has a leader,
- * and its revision.
+ * Asks an etcd member, without needing quorum or a login, whether it has a leader
+ * and what its revision is.
  */
 export async function memberWords(
   host: Host,

@@ -16,7 +16,7 @@ export type Recorded = {
   readonly error?: string;
 };
 
-/** What came back from the stand-in, or what went wrong instead. */
+/** The stand-in's response, or the error. */
 export type Answer = {
   readonly status?: number;
   readonly headers: Readonly<Record<string, string>>;
@@ -25,8 +25,8 @@ export type Answer = {
 };
 
 /**
- * Ids and tokens differ from run to run but stay the same within one: what the recording calls X
- * is what the stand-in calls Y, everywhere.
+ * Ids and tokens differ between runs but are stable within one, so each recorded value must
+ * always map to the same value of the stand-in.
  */
 export type Names = Map<string, string>;
 
@@ -35,7 +35,7 @@ const time = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$/;
 const token = /^PGEDGE-[0-9a-f]{64}-[0-9a-f]{32}$/;
 const goaId = /^[\w-]{8}$/;
 
-/** Keys whose strings belong to the machine or the run: only their being strings is compared. */
+/** Keys whose values depend on the machine or the run, so only their type is compared. */
 const ofTheRun = new Set(
   ['arch', 'revision', 'revision_time', 'data_dir', 'member_id', 'memory', 'hostname'].concat([
     'ipv4_address',

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { $ } from 'zx';
 import type { Answer } from './fidelity-compare.ts';
 
-/** Three stand-ins of one generation; a Docker engine is acted by a socket that knows two answers. */
+/** Three stand-ins of one API generation, with a fake Docker socket that answers two requests. */
 export type Hosts = {
   readonly binary: string;
   readonly tools: string;
@@ -25,7 +25,7 @@ export type Hosts = {
 /** How long the recording's client waited for an answer. */
 const patience = 10_000;
 
-/** Makes the world of one story; nothing runs in it yet. */
+/** Creates the directories for one recording, without starting anything. */
 export async function makeHosts(
   options: Pick<Hosts, 'binary' | 'tools' | 'generation' | 'firstPort' | 'environment'>,
 ): Promise<Hosts> {
@@ -54,7 +54,7 @@ const engine = {
 };
 const bridge = { IPAM: { Config: [{ Subnet: '172.17.0.0/16', Gateway: '172.17.0.1' }] } };
 
-/** Ends every process of the story and removes its files. */
+/** Kills every process and removes the files. */
 export async function removeHosts(hosts: Hosts): Promise<void> {
   for (const host of [...hosts.running.keys()]) await kill(hosts, host);
   hosts.docker.close();
@@ -86,7 +86,7 @@ export async function start(
       PGEDGE_DATA_DIR: dataOf(hosts, host),
       PGEDGE_PEER_ADDRESSES: '127.0.0.1',
       PGEDGE_IPV4_ADDRESS: '127.0.0.1',
-      // A machine's own name may be too short for the older generation, which wants three letters.
+      // The machine's own name may be too short for the older generation, which requires three letters.
       PGEDGE_HOSTNAME: host,
       PGEDGE_HTTP__PORT: String(port.api),
       PGEDGE_ETCD_SERVER__CLIENT_PORT: String(port.client),
@@ -119,7 +119,7 @@ export async function listening(hosts: Hosts, host: string): Promise<void> {
   throw new Error(`${host} does not listen:\n${log.slice(-2000)}`);
 }
 
-/** One request with the recording's patience. */
+/** Sends one request, with the timeout that the recording used. */
 export function ask(
   hosts: Hosts,
   host: string,

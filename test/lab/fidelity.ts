@@ -8,7 +8,7 @@ import { type Answer, differences, type Names, type Recorded } from './fidelity-
 import * as world from './fidelity-hosts.ts';
 import { buildStandIn } from './stand-in/build.ts';
 
-/** What has to be done to the hosts before the first exchange whose note begins so. */
+/** An action on the hosts, run before the first exchange whose note has this prefix. */
 type Turns = Readonly<Record<string, (hosts: world.Hosts) => Promise<void>>>;
 
 const all = ['host-1', 'host-2', 'host-3'] as const;
@@ -23,12 +23,12 @@ const loseTwo = async (hosts: world.Hosts): Promise<void> => {
   await Promise.all([world.kill(hosts, 'host-2'), world.kill(hosts, 'host-3')]);
 };
 
-/** The story of 0.6.2, 0.8.1 and 0.10: init, joins, loss, restore, removals, rejoin. */
+/** The recordings of 0.6.2, 0.8.1 and 0.10: init, joins, loss, restore, removals, rejoin. */
 const recovery: Turns = {
   uninitialized: startAll,
   'without quorum': loseTwo,
   'after the restore': async (hosts) => {
-    // With the two requests that got no answer: the lost hosts' last words are 30 s old by now.
+    // Including the two unanswered requests, the lost hosts' last status is now 30 s old.
     await sleep(12_000);
     await world.restore(hosts, '1');
   },
@@ -40,7 +40,7 @@ const recovery: Turns = {
   'two voters, one stopped': (hosts) => world.kill(hosts, 'host-2'),
 };
 
-/** The story of 0.9.0-databases: a database on three hosts, the deadlock, remove_host, reattachment. */
+/** The recording 0.9.0-databases: a database on three hosts, the deadlock, remove_host, reattachment. */
 const databases: Turns = {
   'create a database': async (hosts) => {
     await startAll(hosts);
@@ -72,10 +72,10 @@ const stories = [
   },
 ] as const;
 
-/** A state that comes without a call (a task's next state, a host that reads unreachable) may take this. */
+/** The time allowed for an asynchronous change, such as a task's next state. */
 const comesWithin = 45_000;
 
-/** How long "still running" is watched: the recording's 60 s in short. */
+/** How long a task must stay running. The recording waited 60 s. */
 const staysFor = 5_000;
 
 type Outcome = { readonly compared: number; readonly differing: readonly string[] };
@@ -105,7 +105,7 @@ async function tell(
   return { compared: recording.length, differing };
 }
 
-/** Asks until the answer is as recorded; only what changes nothing is asked more than once. */
+/** Retries until the response matches the recording. Only read-only requests are retried. */
 async function settle(
   hosts: world.Hosts,
   recorded: Recorded,
@@ -158,7 +158,7 @@ function withAddresses(body: string, hosts: world.Hosts): string {
   );
 }
 
-// A real Control Plane, named with the story it can tell, shows that the test itself is right.
+// Running a real Control Plane against its own recording validates the test itself.
 const binary = process.env.PLAN_LAB_CONTROL_PLANE ?? (await buildStandIn());
 const tools = await buildTools();
 const wanted = process.argv.slice(2);

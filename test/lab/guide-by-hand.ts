@@ -29,7 +29,7 @@ export type ByHand = {
   readonly repairs: readonly string[];
 };
 
-/** What an operator edits into the shell of each machine before its blocks. */
+/** The variables that an operator sets on each machine before running its blocks. */
 async function settings(recovery: Host, host: Host, lost: Host | null): Promise<string> {
   const values = {
     PGEDGE_DATA_DIR: host.dataDirectory,
@@ -69,14 +69,14 @@ async function sections(): Promise<{
   return { preamble, list };
 }
 
-/** Guide 1.1 while there still is a quorum: the guide knows no other good snapshot. */
+/** Step 1.1, run while there is still a quorum: the guide has no other way to get a snapshot. */
 export async function saveSnapshotByHand(cluster: Cluster): Promise<void> {
   const recovery = hostOf(cluster, 'host-1');
   const text = await readFile(new URL('./guide-by-hand-snapshot.txt', import.meta.url), 'utf8');
   await paste(cluster, { guide: '1.1', on: recovery.id, about: null, text });
 }
 
-/** Types the guide: host-1 is the recovery host, `lost` are lost and come back in `comeBack`. */
+/** Runs the guide with host-1 as the recovery host. The `lost` hosts return in `comeBack`. */
 export async function recoverByHand(
   stage: Stage,
   cluster: Cluster,

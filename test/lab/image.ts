@@ -39,7 +39,7 @@ export function realGeneration(): '0.6' | '0.9' {
   return process.env.PLAN_LAB_GENERATION === '0.6' ? '0.6' : '0.9';
 }
 
-/** Binary, a static shell to look around with, and the folders a container needs. */
+/** Packs the binary, a static shell for debugging, and the directories that a container needs. */
 async function pack(binary: string): Promise<string> {
   const digest = createHash('sha256')
     .update(await readFile(binary))

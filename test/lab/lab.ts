@@ -81,7 +81,7 @@ async function main(): Promise<number> {
     throw new Error(`unknown engine ${engine}\n${usage}`);
   }
   if (values.bench) return benchLab(engine);
-  // --keep is for looking around on the machines of one scenario.
+  // --keep is for inspecting the machines of one scenario.
   const lanes = values.keep ? 1 : Math.max(1, Number(values.lanes));
   return runLab(chosen(positionals, values.all), engine, lanes, values.keep);
 }
@@ -118,21 +118,21 @@ async function benchLab(engineName: Engine['name']): Promise<number> {
 /** Lanes of this run; a signal cleans all of them up. */
 const open: State[] = [];
 
-/** That cleaning up, which ends this process, once there was a signal. */
+/** The cleanup that a signal has started. It ends this process. */
 let interrupted: Promise<never> | undefined;
 
 /** What every machine of a run gets. */
 type Equipment = { readonly tools: string; readonly engine: Engine };
 
-/** Requirements, tools, engine and compiler; what a killed run left is gone. */
+/** Prepares the requirements, tools, engine and compiler, and cleans up after a killed run. */
 async function openLab(engineName: Engine['name']): Promise<Equipment> {
   await meetRequirements(engineName);
   const tools = await buildTools();
   const engine = await dockerEngine(engineName);
   await buildCompiler();
   await sweep();
-  // An interrupted lab is as clean as a finished one.
-  // npm passes a signal on that has reached this process already: once is enough.
+  // An interrupted run must clean up like a finished one.
+  // npm forwards a signal that this process has already received, so handle only the first.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(signal, () => {
       interrupted ??= Promise.allSettled(open.map(cleanUp)).then(() => process.exit(130));
@@ -185,14 +185,14 @@ async function runLab(
   const residue = await settledResidue(before);
   console.log(`\nThis computer before and after:\n  ${residue.lines.join('\n  ')}`);
   if (residue.ours.length > 0) console.log(`left behind:\n  ${residue.ours.join('\n  ')}`);
-  // Every scenario, and that nothing is left of them.
+  // One result for each scenario, and one for the cleanup.
   const failures =
     rows.filter((row) => row.failure !== null).length + Number(residue.ours.length > 0);
   console.log(`\nlab: ${rows.length + 1 - failures} passed, ${failures} failed`);
   return failures > 0 ? 1 : 0;
 }
 
-/** The kernel needs a moment to forget the dead; what is still there after 10 s was left behind. */
+/** The kernel releases resources asynchronously; whatever remains after 10 s has leaked. */
 async function settledResidue(before: Computer): Promise<Residue> {
   for (let tries = 0; ; tries += 1) {
     const residue = findLeaks(before, await listResources(labDirectory), open);
@@ -229,9 +229,9 @@ async function runScenario(
 }
 
 /**
- * Keeps what Docker and the Control Planes of each machine said, next to the transcripts of the scripts.
+ * Saves each machine's Docker and Control Plane logs next to the transcripts.
  *
- * @returns a few lines on each, for a computer whose files nobody will see.
+ * @returns a short excerpt of each, for CI, where the files are not kept.
  */
 async function keepLogs(scenario: string, state: State): Promise<readonly string[]> {
   const brief = `timeout 10 docker info --format 'Swarm {{.Swarm.LocalNodeState}} {{.Swarm.Error}}'
@@ -263,7 +263,7 @@ function printLoginCommands(state: State): void {
   console.log('The next run of the lab ends them.');
 }
 
-/** The scripts are compiled by what a user has: the built command. */
+/** Compile with the built command, as a user would. */
 async function buildCompiler(): Promise<void> {
   const project = fileURLToPath(new URL('../../', import.meta.url));
   await $({ cwd: project, quiet: true })`npm run --silent build`;
@@ -274,5 +274,5 @@ const status = await main().catch((error: unknown) => {
   return 2;
 });
 await interrupted;
-// Machines that were kept, and what still runs in them, do not hold this process.
+// Kept machines must not keep this process alive.
 process.exit(status);

@@ -11,7 +11,7 @@ import { $ } from 'zx';
 import type { Engine } from './engine/build.ts';
 import { forgetNamespaces, recordProcess, type State, saveState, startOf } from './state.ts';
 
-/** The network between the machines: a bridge in a network namespace that no real card is part of. */
+/** The network between the machines: a bridge in an isolated network namespace. */
 export type Network = {
   readonly state: State;
   /** The process that holds the bridge's namespace open. */
@@ -40,7 +40,7 @@ export type Machine = MachineOptions & {
   readonly power: { pid: number | null; boots: number; disks: number };
 };
 
-/** What a command on a machine left behind. */
+/** The result of a command on a machine. */
 export type Ran = {
   readonly status: number;
   readonly stdout: string;
@@ -60,14 +60,14 @@ export type RunOptions = {
 
 const here = fileURLToPath(new URL('.', import.meta.url));
 
-/** Where dockerd looks for its helpers and people for their tools. */
+/** The PATH on every machine. */
 const bareEnvironment = {
   PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',
   HOME: '/root',
   LANG: 'C.UTF-8',
 } as const;
 
-/** What of the outer /etc a machine needs; the rest (users' secrets, Docker's settings) stays out. */
+/** The parts of this computer's /etc that a machine needs. Secrets and Docker's settings stay out. */
 const sharedSettings = [
   'alternatives',
   'ethertypes',
@@ -235,13 +235,13 @@ async function readLastLogs(machine: Machine): Promise<string> {
   return texts.join('\n');
 }
 
-/** A new port for each boot: the kernel takes its time to forget the old one. */
+/** A new port for each boot, because the kernel releases the old one slowly. */
 const portOf = (machine: Machine): string =>
   `p${machine.address.split(/[.:]/u).at(-1)}b${machine.power.boots}`;
 
 /**
- * Pulls the plug. First the cable, then the process: a machine without power says no goodbye, so
- * its peers see silence and not closed connections. The disk stays.
+ * Cuts the power. The network goes first, because a machine without power sends no packets:
+ * its peers see silence rather than closed connections. The disk is kept.
  */
 export async function powerCut(machine: Machine): Promise<void> {
   const { pid } = machine.power;
@@ -315,9 +315,9 @@ export async function copyIn(machine: Machine, from: string, to: string): Promis
 }
 
 /**
- * Asks again and again until the answer is not null.
+ * Polls until the result is not null.
  *
- * @throws when `seconds` are over, naming what was awaited.
+ * @throws after `seconds`, naming what it waited for.
  */
 export async function until<T>(
   what: string,
@@ -364,7 +364,7 @@ async function recordNamespaces(state: State, pid: number): Promise<void> {
   saveState(state);
 }
 
-/** Those a process has for itself; the network's holder shares all but one with this computer. */
+/** The namespaces that a process does not share with this computer. */
 async function namespacesOf(pid: number): Promise<readonly string[]> {
   const own: string[] = [];
   for (const kind of ['net', 'mnt', 'uts', 'ipc', 'pid'] as const) {
@@ -417,7 +417,7 @@ function execute(
       const status = late ? 124 : (code ?? (signal === 'SIGKILL' ? 137 : 128));
       resolve({ status, stdout, stderr, seconds: (Date.now() - begun) / 1000 });
     });
-    // A command that does not read its input may be gone before all is written.
+    // A command that does not read its input may exit before all of it is written.
     child.stdin.on('error', () => {});
     child.stdin.end(options.stdin ?? '');
   });

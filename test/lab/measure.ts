@@ -85,7 +85,7 @@ async function byScript(stage: Stage): Promise<{
   await lose(stage, prepared.cluster, twoOfThree);
   await loseLeader(prepared.cluster);
   const outcome = await recover(stage, prepared);
-  // As by hand: the machines' boot is nobody's work.
+  // As in the baseline, boot time is not counted.
   const { logIns, scriptRuns, booting = 0, api = Number.NaN, firstWrite = Number.NaN } = outcome;
   return { seconds: outcome.seconds - booting, api, write: firstWrite, logIns, scriptRuns };
 }

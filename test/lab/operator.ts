@@ -34,12 +34,12 @@ export type Script = {
     | 'undo';
   /** The host it runs on. */
   readonly host: string;
-  /** The host it is about. */
+  /** The host that it acts on. */
   readonly subject: string;
   readonly when: 'always' | 'if-needed' | 'before' | 'undo';
 };
 
-/** A compiled bundle: where it lies, and its scripts in the order of execution. */
+/** A compiled bundle: its directory, and its scripts in execution order. */
 export type Bundle = {
   readonly directory: string;
   /** The recovery host's subdirectory, if `directory` has one for every server. */
@@ -64,9 +64,9 @@ export type Operator = {
   readonly label: string;
   readonly cluster: Cluster;
   readonly bundle: Bundle;
-  /** Where the bundle lies on each machine. */
+  /** The bundle's directory on each machine. */
   readonly carried: string;
-  /** What runs the scripts, such as a command that hides tools from them; nothing as a rule. */
+  /** An optional wrapper for the scripts, such as a command that hides tools from them. */
   readonly shell: readonly string[];
   readonly runs: ScriptRun[];
   /** Every command typed, including dry runs, refusals and reruns. */
@@ -105,7 +105,7 @@ export function inventoryOf(
 /**
  * Compiles an inventory with the built compiler.
  *
- * @param candidate which bundle of a before-the-incident compile to take, by recovery host.
+ * @param candidate the recovery host to select from a pre-incident bundle.
  */
 export async function compileBundle(
   cluster: Cluster,
@@ -120,7 +120,7 @@ export async function compileBundle(
   await writeFile(file, JSON.stringify(inventory, null, 2));
   const goal = join(folder, name);
   const cli = join(project, 'dist/cli.js');
-  // Linting the same templates once more is the tests' work, not the lab's.
+  // The test suite already lints the templates.
   const answer = await $({
     nothrow: true,
     quiet: true,
@@ -145,7 +145,7 @@ async function readBundle(directory: string): Promise<Bundle> {
   return { directory, scripts: plan.scripts };
 }
 
-/** An operator who has carried the bundle to every machine that is there. */
+/** Copies the bundle to every existing machine, and returns the operator. */
 export async function sendOperator(
   cluster: Cluster,
   bundle: Bundle,
@@ -156,7 +156,7 @@ export async function sendOperator(
   return newOperator(cluster, bundle, label, carried);
 }
 
-/** An operator whose bundle is at that place on every machine. */
+/** Returns an operator for a bundle that is already on every machine. */
 export async function newOperator(
   cluster: Cluster,
   bundle: Bundle,
@@ -188,10 +188,10 @@ export async function carry(
 }
 
 /**
- * Logs in where the script belongs and runs it.
+ * Runs a script on its host.
  *
- * @param options `--apply` and what the runbook says besides.
- * @param wanted statuses that are not failures.
+ * @param options `--apply` and any other options from the runbook.
+ * @param wanted the acceptable exit statuses.
  * @throws with the machine and the last lines that the script printed.
  */
 export async function runScript(
@@ -287,13 +287,13 @@ export function scriptOf(bundle: Bundle, role: Script['role'], host?: string): S
 export const recoveryHostOf = ({ cluster, bundle }: Operator): Host =>
   hostOf(cluster, scriptOf(bundle, 'prepare').host);
 
-/** The host whose Docker a script wants restarted: its own, or in phase 8 one that did not come back. */
+/** The host on which a script asks for a Docker restart: its own or, in phase 8, another. */
 export function dockerToRestart({ host, output }: ScriptRun): string | undefined {
   const advice = /Fix: (?:on (\S+): )?systemctl restart docker/u.exec(output);
   return advice === null ? undefined : (advice[1] ?? host);
 }
 
-/** The commands that a run has printed before it ran them, because each changes something. */
+/** The commands that a run logged as changes. */
 export const changesOf = ({ output }: Pick<ScriptRun, 'output'>): readonly string[] =>
   output.split('\n').filter((line) => / {2}run: /.test(line));
 

@@ -47,11 +47,11 @@ export async function packBundle(cluster: Cluster, inventory: unknown): Promise<
   return { bundle, files, lines, folder };
 }
 
-/** Hides the tools that a machine has from one command; others do not see the difference. */
+/** Hides a machine's tools from one command only. */
 const script = readFileSync(new URL('without-tools.sh', import.meta.url), 'utf8');
 const hidden = ['unshare', '--mount', 'bash', '-c', script, 'without-tools.sh'];
 
-/** An operator who works on machines that have no etcd tools and no jq. Nothing is carried yet. */
+/** An operator whose machines have no etcd tools or jq. Nothing has been copied yet. */
 export const sendWithoutTools = (
   { bundle, folder }: Archives,
   cluster: Cluster,

@@ -9,7 +9,7 @@ import { recordProcess, type State } from './state.ts';
 export type Recording = {
   /** How many program starts the kernel reported. */
   readonly execs: number;
-  /** How many of them were still there to be read; the others lived for microseconds. */
+  /** How many of them could be read; the others exited within microseconds. */
   readonly read: number;
   /** How often the kernel dropped events; more than 0 means the recording is incomplete. */
   readonly lost: number;
@@ -27,7 +27,7 @@ export async function startRecorder(
   tools: string,
 ): Promise<{ readonly stop: () => Promise<Recording> }> {
   const file = join(state.directory, 'execs.jsonl');
-  // Ends with this process, however that ends.
+  // It exits whenever this process does.
   const tied = ['setpriv', '--pdeathsig', 'KILL', join(tools, 'exec-recorder'), file];
   const [command = '', ...rest] = tied;
   const child = spawn(command, rest, { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -54,7 +54,7 @@ export async function startRecorder(
   return { stop };
 }
 
-/** The lines that hold one of the secrets; none is what every scenario must show. */
+/** The lines that contain a secret. Every scenario expects none. */
 export function linesWith(recording: Recording, secrets: readonly string[]): readonly string[] {
   return recording.lines.filter((line) => secrets.some((secret) => line.includes(secret)));
 }

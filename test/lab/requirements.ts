@@ -27,7 +27,7 @@ const neededForEngine: Readonly<Record<string, string>> = { gcc: 'gcc libc6-dev'
 /**
  * Installs what the lab needs, as root on Debian.
  *
- * @throws where it may not: the message names the packages.
+ * @throws if it cannot install them, naming the packages.
  */
 export async function meetRequirements(engine: Engine['name']): Promise<void> {
   if (process.platform !== 'linux') throw new Error('the lab needs Linux');
@@ -41,7 +41,7 @@ export async function meetRequirements(engine: Engine['name']): Promise<void> {
   );
   if (!debian) throw new Error(`the lab needs, by their Debian names: ${packages.join(' ')}`);
   console.log(`lab: installing ${packages.join(' ')}`);
-  // A dockerd that starts automatically would be in the way of nothing, but it would be left behind.
+  // A dockerd that started automatically would outlive the lab.
   const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive', RUNLEVEL: '1' };
   await $({ quiet: true, env })`apt-get update`;
   await $({ quiet: true, env })`apt-get install -y --no-install-recommends ${packages}`;

@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { $ } from 'zx';
 import type { State } from './state.ts';
 
-/** One list of names per kind of thing; a name is unique for the life of the thing. */
+/** One list of names for each kind of resource. A name is unique for the resource's lifetime. */
 export type Computer = Readonly<Record<Kind, ReadonlySet<string>>>;
 type Kind = 'processes' | 'namespaces' | 'mounts' | 'links' | 'cgroups' | 'lab files';
 
-/** What this computer holds now. Kernel threads come and go by themselves and are left out. */
+/** Lists the current resources, except for kernel threads, which come and go by themselves. */
 export async function listResources(directory: string): Promise<Computer> {
   const processes = new Set<string>();
   const namespaces = new Set<string>();
@@ -55,7 +55,7 @@ async function cgroupsBelow(path: string, depth: number): Promise<readonly strin
   return [...below, ...deeper.flat()];
 }
 
-/** What a lab left, and what merely happened on the computer meanwhile. */
+/** What the lab leaked, and what changed on the computer for other reasons. */
 export type Residue = {
   readonly lines: readonly string[];
   /** New things that belong to the lab: its processes, namespaces, cgroups, mounts, files. */

@@ -46,7 +46,7 @@ export type Stage = {
   readonly name: string;
   readonly network: Network;
   readonly controlPlane: ControlPlane;
-  /** A line for the operator who watches. */
+  /** Prints a progress line. */
   readonly note: (text: string) => void;
 };
 
@@ -59,7 +59,7 @@ export type Outcome = {
   readonly logIns: number;
   readonly scriptRuns: number;
   readonly proofs: readonly string[];
-  /** What the table says, where it is not that the cluster was recovered. */
+  /** The verdict in the table, if it is not "recovered". */
   readonly verdict?: string;
   /** Seconds from the first `--apply` to the first accepted write, where one was seen. */
   readonly firstWrite?: number;
@@ -119,7 +119,7 @@ export async function prepare(
   return { cluster, baseline };
 }
 
-/** Pulls the plug of several machines at once. */
+/** Cuts the power of several machines at once. */
 export async function lose(stage: Stage, cluster: Cluster, ids: readonly string[]): Promise<void> {
   await Promise.all(ids.map((id) => powerCut(hostOf(cluster, id).machine)));
   stage.note(`power cut: ${ids.join(', ')}`);
@@ -136,11 +136,11 @@ export async function loseLeader(cluster: Cluster): Promise<void> {
     const { status } = await attempt(first.machine, ['timeout', '3', 'docker', 'node', 'ls']);
     return status === 1 ? true : null;
   });
-  // Docker holds on to questions nobody waits for any more, and revives no Swarm before they end.
+  // Docker keeps working on abandoned requests, and does not revive a Swarm until they end.
   await sleep(20_000);
 }
 
-/** Power is back; Swarm starts again what it believes should run. */
+/** Restores power. Swarm then starts the tasks that it has on record. */
 export async function returnHosts(
   stage: Stage,
   cluster: Cluster,
@@ -150,15 +150,15 @@ export async function returnHosts(
   stage.note(`power back: ${ids.join(', ')}`);
 }
 
-/** Is the script one of the guide's own way for one of these hosts: remove it, then join it? */
+/** Whether the script removes or joins one of these hosts, as the guide does. */
 export const rejoins =
   (ids: readonly string[]) =>
   ({ role, subject }: Script): boolean =>
     (role === 'remove' || role === 'join') && ids.includes(subject);
 
 /**
- * The older generation cannot reattach: each such script refuses and names the guide's way, removal
- * and join, which is then gone.
+ * The older generation cannot reattach: each such script refuses and advises removing and joining
+ * the host, which the operator then does.
  */
 export const removeAndJoin = (ids: readonly string[]): Pick<Story, 'refused' | 'chosen'> => ({
   refused: ({ role }) => role === 'reattach',
@@ -234,7 +234,7 @@ const statesOf = (cluster: Cluster): Readonly<Record<string, HostState>> =>
   );
 
 /**
- * The story with its machines: power comes back to all that return as soon as a script has to run on one
+ * Follows the plan, and powers on all returning hosts as soon as a script has to run on one
  * of them.
  */
 function withPower(stage: Stage, story: Story, boots: { seconds: number }): Story {
@@ -308,7 +308,7 @@ export async function loseAndRecover(
     PrepareOptions & {
       readonly specs?: readonly HostSpec[];
       readonly lost?: readonly string[];
-      /** Begins only when Swarm has noticed the loss, as an operator would who is called at night. */
+      /** Waits until Swarm has noticed the loss, as it would have by the time an operator logs in. */
       readonly late?: boolean;
     } = {},
 ): Promise<Recovered> {
@@ -340,7 +340,7 @@ function startPulse(
     for (let number = 0; running; number += 1) {
       const on = host.machine.power.pid !== null;
       const revision = on ? await pulse(host, number).catch(() => null) : null;
-      // Without a quorum the API would only be waited for; once it has answered, it is known.
+      // Without quorum the API would only time out, and one response is enough.
       if (revision !== null && !api) {
         api = (await ask(cluster, host, 'GET', '/v1/hosts', undefined, 1)).status === 200;
       }

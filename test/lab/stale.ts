@@ -45,7 +45,7 @@ export async function survivors(
   await until('a write without host-1', 30, () => pulse(fresh, 0));
   const late = await writeKnown(fresh, 'without-host-1', 200);
   await lose(stage, cluster, lost);
-  // Only now: host-1 would catch up with a leader, which host-2 itself may be for a second more.
+  // Not earlier: host-1 would catch up with a leader, which host-2 may remain for another second.
   await until('that host-2 has no leader', 30, async () =>
     (await memberWords(fresh))?.leader === false ? true : null,
   );
@@ -63,7 +63,7 @@ function revisionsOf(hosts: readonly Host[]): Promise<readonly number[]> {
     const words = await Promise.all(hosts.map(memberWords));
     if (words.some((word) => word === null || word.leader)) return null;
     const revisions = words.map((word) => word?.revision ?? Number.NaN);
-    // The difference is what this is about.
+    // The scenario depends on this difference.
     if (!((revisions[0] ?? 0) < (revisions[1] ?? 0))) {
       throw new Error(`the stale survivor is not behind: ${revisions.join(' and ')}`);
     }

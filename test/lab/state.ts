@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 /** A process that this lab started; `started` (clock ticks since boot) distinguishes a reused pid. */
 type Recorded = { readonly pid: number; readonly started: string };
 
-/** What one run has made. Everything else it makes lies below `directory` or dies with a process. */
+/** The resources of one run. Anything else is below `directory` or ends with a process. */
 export type State = {
   readonly directory: string;
   readonly owner: Recorded;
@@ -33,7 +33,7 @@ export async function startOf(pid: number): Promise<string | null> {
   const stat = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => null);
   if (stat === null) return null;
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  // A zombie has released everything; only its parent can make it go.
+  // A zombie has released its resources, and only its parent can reap it.
   return fields[0] === 'Z' ? null : (fields[19] ?? null);
 }
 
@@ -77,7 +77,7 @@ async function readState(directory: string): Promise<State | null> {
   return text === null ? null : (JSON.parse(text) as State);
 }
 
-/** Writes the state completely or not at all; in one go, because machines boot side by side. */
+/** Writes the state atomically and synchronously, because machines boot in parallel. */
 export function saveState(state: State): void {
   const path = stateFile(state.directory);
   writeFileSync(`${path}.new`, JSON.stringify(state), { mode: 0o600 });
@@ -99,7 +99,7 @@ export async function cleanUp(state: State): Promise<void> {
   await endProcesses(state);
   await refuseMountsBelow(state.directory);
   await rm(state.directory, { recursive: true, force: true });
-  // Goes with the last lane.
+  // The last lane removes it.
   await rmdir(labDirectory).catch(() => {});
 }
 
@@ -130,8 +130,8 @@ async function endProcesses(state: State): Promise<void> {
 }
 
 /**
- * Forgets the namespaces that no process lives in any more, giving the dead a moment to go. The
- * kernel gives their ids to others soon, so later nobody could tell whose they are.
+ * Forgets namespaces that no longer have a process, after a short wait. The kernel soon reuses
+ * their ids, so they could not be attributed later.
  */
 export async function forgetNamespaces(state: State, ids: readonly string[]): Promise<void> {
   const deadline = Date.now() + 10_000;

@@ -16,8 +16,8 @@ export type Row = {
 const heads = 'scenario,against,seconds,writable,API,logins,scripts,verdict,all';
 
 /**
- * Prints the table; `seconds` is the recovery alone, and of it `writable` and `API` what passed from
- * the first `--apply` to the first accepted write, and until the API served the cluster.
+ * Prints the table. `seconds` covers only the recovery; `writable` and `API` are the times from
+ * the first `--apply` to the first accepted write and to the first API response.
  */
 export function printTable(rows: readonly Row[]): void {
   const head = heads.split(',');

@@ -1,9 +1,9 @@
-// Asks several hosts' etcd for a write all the time, to show that never two clusters accept one.
+// Writes continuously to several hosts' etcd, to show that two clusters never accept writes at once.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, etcdctl, hostOf } from './cluster.ts';
 
-/** One accepted write: when it was asked for and answered, and the cluster that accepted it. */
+/** An accepted write: when it was sent and acknowledged, and by which cluster. */
 type Accepted = {
   readonly host: string;
   readonly clusterId: string;

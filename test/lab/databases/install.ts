@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { $ } from 'zx';
 
-/** What an instance is made of. Machines see this computer's /usr, so `postgres` is valid there. */
+/** The programs of an instance. Machines share this computer's /usr, so `postgres` is valid there. */
 export type Software = {
   /** Folder of initdb, postgres and psql. */
   readonly postgres: string;
@@ -24,7 +24,7 @@ const versions = '/usr/lib/postgresql';
 /**
  * Installs PostgreSQL from Debian, and Patroni from PyPI below `.cache`, where they are missing.
  *
- * @throws where it may not: the message names the packages.
+ * @throws if it cannot install them, naming the packages.
  */
 export async function installDatabases(): Promise<Software> {
   const missing: string[] = [];
@@ -57,7 +57,7 @@ async function newestPostgres(): Promise<string | null> {
   return null;
 }
 
-/** The folder's name is the digest of what is in it, so that other pins make another folder. */
+/** The directory is named after a digest of the pinned versions, so new pins get a new one. */
 async function installPatroni(): Promise<string> {
   const digest = createHash('sha256').update(await readFile(requirements));
   const goal = join(cache, `patroni-${digest.digest('hex').slice(0, 12)}`);
@@ -68,7 +68,7 @@ async function installPatroni(): Promise<string> {
   await $({
     quiet: true,
   })`${python} -m pip install --quiet --target ${fresh} ${exactly} --requirement ${requirements}`;
-  // mkdtemp makes it root's alone; on the machines PostgreSQL's own user reads it.
+  // mkdtemp restricts it to root, but the postgres user must read it on the machines.
   await $({ quiet: true })`chmod 755 ${fresh}`;
   await rename(fresh, goal);
   return goal;

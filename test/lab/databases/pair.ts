@@ -165,18 +165,18 @@ async function startPatroni(instance: Instance): Promise<void> {
     env,
     timeout: 24 * 3600,
   });
-  // Its end is seen by those who look at the database; a power cut is one of the ways it ends.
+  // Its exit needs no handling: the probes notice it, and a power cut is an expected cause.
   void started.done.catch(() => undefined);
   await until(`the process of Patroni on ${machine.name}`, 10, () => patroniPid(machine));
 }
 
-/** Ends Patroni, which ends PostgreSQL, and starts both: what restarting a container does. */
+/** Restarts Patroni and PostgreSQL, as a container restart would. */
 export async function restartPatroni(instance: Instance): Promise<void> {
   const { machine } = instance.host;
   const pid = await patroniPid(machine);
   if (pid === null) throw new Error(`no Patroni runs on ${machine.name}`);
   await run(machine, ['kill', '-TERM', pid]);
-  // A container that does not end within its grace is killed.
+  // Docker kills a container that outlasts its grace period.
   const ended = await attempt(machine, [
     'timeout',
     '10',
@@ -189,7 +189,7 @@ export async function restartPatroni(instance: Instance): Promise<void> {
   await startPatroni(instance);
 }
 
-/** The pid of a living Patroni as its machine counts, or null. */
+/** The pid of a running Patroni in its machine's namespace, or null. */
 async function patroniPid(machine: Machine): Promise<string | null> {
   const script = `pid="$(cat ${home}/patroni.pid)" && kill -0 "$pid" && echo "$pid"`;
   const answer = await attempt(machine, ['sh', '-c', script]);
@@ -197,9 +197,9 @@ async function patroniPid(machine: Machine): Promise<string | null> {
 }
 
 /**
- * How many times an instance has set out to log in to etcd since it was made, by its own log.
+ * Counts an instance's attempts to log in to etcd, from its log.
  *
- * @throws where it has never logged in: then its log has other words than these.
+ * @throws if there is none, which means that the wording of the log has changed.
  */
 export async function loginsOf(instance: Instance): Promise<number> {
   const text = await readFile(join(rootOf(instance.host.machine), home, 'patroni.log'), 'utf8');
@@ -208,7 +208,7 @@ export async function loginsOf(instance: Instance): Promise<number> {
   return logins;
 }
 
-/** What Patroni said last, for a failure's report. */
+/** The end of Patroni's log, for a failure report. */
 export async function readLastLogs(instance: Instance): Promise<string> {
   const texts = [`--- database on ${instance.host.id}`];
   for (const name of ['console.log', 'patroni.log']) {

@@ -4,9 +4,9 @@ import { credentialsOf, type Host } from '../cluster.ts';
 import { run } from '../machines.ts';
 
 /**
- * Proposes `count` times what changes nothing: each costs one raft index and no revision.
+ * Makes `count` no-op proposals, each of which advances the raft index but not the revision.
  *
- * A login token of etcd carries the index of its day. A restored etcd starts near index 5, and
+ * An etcd auth token holds the raft index at login. A restored etcd starts near index 5, and
  * what the token does there (control-plane-facts, "Old login tokens") shows only while its index
  * is ahead: months in production, seconds in a cluster as young as the lab's.
  */
@@ -25,14 +25,14 @@ export async function ageRaftIndex(host: Host, count: number): Promise<void> {
     },
   );
   const { token } = JSON.parse(login.stdout) as { readonly token: string };
-  // The token goes in with the configuration: arguments are for everyone to read.
+  // The token goes into the configuration, because anyone can read arguments.
   const config = [
     `url = "${gateway}/lease/revoke#[1-${count}]"`,
     `header = "Authorization: ${token}"`,
     'data = "{\\"ID\\":\\"1\\"}"',
     'output = "/dev/null"',
   ].join('\n');
-  // Every answer is a 404 (no such lease), which is what costs nothing but an index.
+  // Every request is a 404 (no such lease), which only advances the index.
   const many = ['--parallel', '--parallel-max', '50', '--config', '-'];
   await run(host.machine, ['curl', '--silent', ...tls, ...many], { stdin: config });
 }

@@ -72,20 +72,20 @@ function every(
   return { stop };
 }
 
-/** Nobody can write, and at least one instance says so instead of saying nothing. */
+/** No instance is writable, and at least one reports that it is read-only. */
 export const isReadOnly = (sample: Sample): boolean =>
   sample.written === null &&
   sample.states.includes('read-only') &&
   !sample.states.includes('writable');
 
-/** Samples of a stretch of time, both ends included. */
+/** The samples in a time range, including both ends. */
 export const samplesBetween = (
   samples: readonly Sample[],
   from: number,
   to: number,
 ): readonly Sample[] => samples.filter((sample) => sample.at >= from && sample.at <= to);
 
-/** When the first write of a stretch was asked for that was then confirmed, or null. */
+/** When the first acknowledged write in a time range was sent, or null. */
 export const firstWrite = (samples: readonly Sample[]): number | null =>
   samples.find((sample) => sample.written !== null)?.at ?? null;
 

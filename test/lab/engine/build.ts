@@ -1,4 +1,4 @@
-// Builds the Docker engine that the machines of the lab run, if it is not Debian's own.
+// Builds the Docker engine for the lab's machines, unless Debian's is used.
 
 import { fileURLToPath } from 'node:url';
 import { buildPinned } from '../../tools/build.ts';

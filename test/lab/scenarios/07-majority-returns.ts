@@ -1,6 +1,6 @@
-// Scenario 7: the old majority comes back in the middle: power returns to both lost hosts before
-// phase 4, is cut again, and returns again before their phase 6. Never may the old quorum take a
-// write next to the restored cluster.
+// Scenario 7: the old majority returns during the recovery. Both lost hosts get power before
+// phase 4, lose it again, and return before their phase 6. The old cluster must never accept a
+// write alongside the restored one.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, etcdctl, hostOf } from '../cluster.ts';
@@ -16,7 +16,7 @@ import {
   twoOfThree,
 } from '../stage.ts';
 
-/** How long the old majority has to show itself. */
+/** How long to watch for a write to the old cluster. */
 const secondsAlone = 40;
 
 export const majorityReturns: Scenario = {

@@ -1,6 +1,6 @@
-// Scenario 8: the bundles were compiled before anything happened; which of them is used, the loss
-// decides. host-1 is lost, so the recovery host is host-2. Before, `plan init` has asked the running
-// cluster: its inventory makes the same bundle as the one by hand.
+// Scenario 8: a pre-incident bundle, in which the loss decides which plan is used. host-1 is
+// lost, so the recovery host is host-2. Beforehand, `plan init` queries the running cluster, and
+// its inventory must give the same bundle as the written one.
 
 import { verifyInit } from '../init-check.ts';
 import { compileBundle, inventoryOf } from '../operator.ts';

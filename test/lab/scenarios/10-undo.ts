@@ -1,5 +1,5 @@
-// Scenario 10: the way back after phase 2, 3 and 4: the recovery host is as it was, byte for byte
-// where nothing else wrote. Afterwards the same plan recovers the cluster from the start.
+// Scenario 10: a rollback after phases 2, 3 and 4 restores the recovery host byte for byte,
+// except where something else wrote. The same plan then recovers the cluster from the start.
 
 import { createHash } from 'node:crypto';
 import { type Cluster, hostOf } from '../cluster.ts';

@@ -36,10 +36,10 @@ import {
   servers,
 } from '../stage.ts';
 
-/** Further than a lab's recovery gets within the minutes a scenario lasts. */
+/** A raft index that the restored etcd cannot reach within a scenario. */
 const oldIndex = 20_000;
 
-/** Longest time from the quorum's loss to a database that says so: ttl, and a restart of it. */
+/** The longest that a database takes to turn read-only: the ttl, plus a restart. */
 const secondsToNotice = 60;
 
 /**
@@ -48,19 +48,19 @@ const secondsToNotice = 60;
  */
 const secondsToLogIn = 45;
 
-/** So long after phase 4 a busy computer may take until hosts and databases have spoken to etcd. */
+/** How long after phase 4 hosts and databases may take to reach etcd on a busy computer. */
 const secondsToReport = 60;
 
 /** From Patroni's decision to a Postgres that takes writes. */
 const secondsToPromote = 5;
 
 /**
- * How long the database is watched after phase 4 if no window let it log in again: until a leader
- * of before has had to prove itself again, and a ttl more.
+ * How long the database is watched after phase 4 if there was no token window: until the old
+ * leader has had to renew its lock, plus one ttl.
  */
 const secondsWithout = 60;
 
-/** A cluster with a database on its two clients, under watch, in the moment of the loss. */
+/** A monitored cluster with a database on its two clients, at the moment of the loss. */
 type Incident = {
   readonly prepared: Prepared;
   readonly pair: Pair;

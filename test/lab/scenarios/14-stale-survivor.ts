@@ -1,5 +1,5 @@
 // Scenario 14: two survivors, of which one was cut off while the others accepted writes. Its bundle
-// must stop before any change and name the host that has more. The other one's recovers everything.
+// must stop before any change and name the newer host, whose bundle then recovers everything.
 
 import { createHash } from 'node:crypto';
 import {
@@ -103,7 +103,7 @@ async function describeState(cluster: Cluster, host: Host): Promise<string> {
   const containers = await run(host.machine, ['docker', 'ps', '--all', '--format', format]);
   const swarm = '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}} {{.Swarm.NodeID}}';
   const node = await attempt(host.machine, ['docker', 'info', '--format', swarm]);
-  // Who is taken for a leader may change for a moment; what is held may not.
+  // The reported leader may change briefly, but the data must not.
   const members = await Promise.all(cluster.hosts.slice(0, 2).map(memberWords));
   const held = members.map((words) => words?.revision ?? null);
   const digest = createHash('sha256').update(sums.stdout).digest('hex');

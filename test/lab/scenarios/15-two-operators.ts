@@ -1,5 +1,5 @@
-// Scenario 15: two survivors, two operators, two bundles compiled before the incident: one after the
-// other, and both in the same second. Never may two clusters accept writes.
+// Scenario 15: two operators run pre-incident bundles on two survivors, first one after the
+// other and then at the same time. Two clusters must never accept writes.
 
 import { handOverToken, hostOf, membersOf, tokenFile } from '../cluster.ts';
 import {
@@ -89,7 +89,7 @@ async function withTwoOperators(stage: Stage, work: Work): Promise<Outcome> {
   const [worked] = await Promise.allSettled([work(first, second, watch)]);
   const seconds = (Date.now() - began) / 1000;
   const [watched] = await Promise.allSettled([watch.stop()]);
-  // What was writable when says more than where an operator stopped, so both are reported.
+  // Report when each cluster was writable, as well as where each operator stopped.
   if (worked.status === 'rejected' || watched.status === 'rejected') {
     const failures = [worked, watched].filter((one) => one.status === 'rejected');
     throw new Error(failures.map(({ reason }) => String(reason)).join('\n'));
@@ -114,7 +114,7 @@ const hostIdOf = (bundle: Bundle): string => scriptOf(bundle, 'prepare').host;
 const finished = (ran: ScriptRun): boolean => ran.status === 0 && /^\d+-start-on-/.test(ran.path);
 
 /**
- * Phases 1 to 4 as long as they end with 0. A script that ends with 75 runs up to `rounds` times.
+ * Runs phases 1 to 4 until one fails. A script that exits with 75 is tried up to `rounds` times.
  *
  * @param stopped hosts that are on, and that the operator knows to be stopped.
  */

@@ -1,5 +1,5 @@
 // Scenario 16: after a complete recovery the same two hosts are lost again. The same bundle recovers
-// the cluster again, without an option: what was closed is over.
+// the cluster again without any option, because the first recovery is closed.
 
 import { takeBaseline } from '../baseline.ts';
 import { hostOf, writeKnown } from '../cluster.ts';

@@ -46,7 +46,7 @@ export const freshest: Scenario = {
   },
 };
 
-/** The same file for all recovery hosts is at the top, above the folder of each. */
+/** triage.sh is at the top of the bundle, above the directory of each recovery host. */
 function carryAll(bundle: Bundle, host: Host): Promise<void> {
   return carry({ ...bundle, directory: join(bundle.directory, '..') }, host, carried);
 }

@@ -1,4 +1,4 @@
-// Situations that operators have reported, and in which a recovery did harm or led astray: 24, 25 and 26.
+// Scenarios 24, 25 and 26: reported situations in which a recovery did harm or gave wrong advice.
 
 import { copyFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -90,7 +90,7 @@ async function otherPorts(stage: Stage): Promise<Outcome> {
   };
 }
 
-/** What the disk had not written yet is gone; the log of etcd has it. */
+/** The last writes never reached the database file, but are in etcd's write-ahead log. */
 async function olderDatabase(stage: Stage): Promise<Recovered> {
   const { cluster, baseline } = await prepare(stage, servers(3));
   const host = hostOf(cluster, 'host-1');

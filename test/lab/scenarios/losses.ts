@@ -173,7 +173,7 @@ async function keepSwarm(stage: Stage): Promise<Outcome> {
   return { ...outcome, proofs: [...outcome.proofs, 'the Swarm was left as it was'] };
 }
 
-/** A manager that has restarted waits without end for a quorum that it will never get. */
+/** A restarted manager waits forever for a quorum that it will never get. */
 async function rebootFirst(stage: Stage): Promise<Outcome> {
   const prepared = await prepare(stage, servers(3));
   const { cluster } = prepared;
