@@ -325,7 +325,7 @@ function withoutChoices(text: string): string {
   return toCanonicalJson({ ...rest, ...values });
 }
 
-test('mutated plans: refused, whatever their digest; and the same plan is not', {
+test('mutated plans are rejected whatever their digest, and unchanged ones are accepted', {
   timeout: limit,
 }, () => {
   const plans = inventories.flatMap((text) => {

@@ -42,7 +42,7 @@ function shapes(): readonly Script[] {
   return [...found.values()];
 }
 
-test('there are examples, and scripts in each', () => {
+test('every example has scripts', () => {
   expect(examples()).toEqual([
     'before-the-incident',
     'five-servers-and-clients',
@@ -69,7 +69,7 @@ test.each(examples())('%s: sha256sum agrees', (example) => {
   expect(ran.status).toBe(0);
 });
 
-test('bash reads every script', async () => {
+test('every script passes bash -n', async () => {
   const found = await checkSyntax(
     bundles,
     everyScript.map(({ path }) => path),
@@ -106,7 +106,7 @@ test('ShellCheck finds nothing', async () => {
   expect(formatDiagnostics(findings, { colour: false })).toBe('');
 });
 
-test('ShellCheck finds nothing in one script alone, as a reader runs it', async () => {
+test('ShellCheck finds nothing in a single script, run as a reviewer would', async () => {
   // npm's wrapper has the same name.
   const found = await which('shellcheck', { all: true });
   const own = found.filter((path) => !realpathSync(path).endsWith('.js'))[0] ?? 'no ShellCheck';
@@ -138,7 +138,7 @@ describe('other releases of ShellCheck find nothing either', () => {
   });
 });
 
-test('nothing of the machine that compiled is in a bundle', () => {
+test('a bundle contains nothing about the machine that compiled it', () => {
   const home = fileURLToPath(new URL('..', import.meta.url)).replace(/\/$/u, '');
   const strange = [home, homedir(), 'node_modules', hostname()].filter((word) => word.length > 3);
   const found = readdirSync(bundles, { recursive: true, withFileTypes: true })

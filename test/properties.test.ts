@@ -63,7 +63,7 @@ function everyPlan(check: (plan: Plan) => void, runs: number): void {
   );
 }
 
-test('the order of hosts in the inventory changes no byte but those of its copy', () => {
+test('the order of hosts affects only the copy of the inventory', () => {
   const copies = /(^|\/)(inventory\.json|SHA256SUMS)$/u;
   const files = (text: string) =>
     [...emitBundle(plansOf(text), text, templates)].filter(({ path }) => !copies.test(path));
@@ -83,7 +83,7 @@ test('the order of hosts in the inventory changes no byte but those of its copy'
   );
 });
 
-test('compile gives what emit gives from the plan alone', () => {
+test('compile and emit produce the same files', () => {
   everyPlan((plan) => {
     const read = readPlan(serializePlan(plan), 'plan.json');
     if (!read.ok) throw new Error(read.diagnostics.map(({ what }) => what).join('; '));
@@ -132,7 +132,7 @@ function everyNamedPlan(check: (plan: Plan) => void): void {
 }
 
 describe('names', () => {
-  test('in each folder sorted names are the order of execution, from 1 on without a gap', () => {
+  test('in each directory, scripts sort in execution order, numbered from 1 without gaps', () => {
     everyNamedPlan((plan) => {
       const turns = orderOf(plan);
       expect(turns.map(({ order }) => order)).toEqual(turns.map((_, index) => index + 1));
@@ -179,7 +179,7 @@ describe('names', () => {
   });
 });
 
-test('each host has its way: removed, reattached, joined, once each, as its state demands', () => {
+test('each host is removed, reattached or joined once, as its state requires', () => {
   everyPlan((plan) => {
     const turns = orderOf(plan);
     const guide = plan.recovery.rejoin === 'guide';
@@ -203,7 +203,7 @@ test('each host has its way: removed, reattached, joined, once each, as its stat
   }, 100);
 });
 
-test('quoted values come back out of a real bash as they went in', () => {
+test('quoted values survive a round trip through bash', () => {
   const tricky = fc.string({
     unit: fc.oneof(
       fc.constantFrom(

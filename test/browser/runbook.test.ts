@@ -129,14 +129,14 @@ describe.each(names)('%s', (name) => {
   });
   afterAll(() => opened.page.context().close());
 
-  test('accessible in light, and fits a wide screen', async () => {
+  test('is accessible in light mode, and fits a wide screen', async () => {
     const { page } = opened;
     await page.emulateMedia({ colorScheme: 'light' });
     expect(await page.evaluate(overflowing)).toEqual([]);
     expect(await violations(page, { rules: contrast })).toEqual([]);
   });
 
-  test('accessible in dark', async () => {
+  test('is accessible in dark mode', async () => {
     const { page } = opened;
     await page.emulateMedia({ colorScheme: 'dark' });
     const back = await page.evaluate(() => getComputedStyle(document.body).backgroundColor);
@@ -145,7 +145,7 @@ describe.each(names)('%s', (name) => {
     expect(await violations(page, { runOnly: ['color-contrast-enhanced'] })).toEqual([]);
   });
 
-  test('accessible on a narrow screen, and fits it', async () => {
+  test('is accessible on a narrow screen, and fits it', async () => {
     const { page } = opened;
     await page.setViewportSize({ width: 360, height: 800 });
     expect(await page.evaluate(overflowing)).toEqual([]);
@@ -170,7 +170,7 @@ describe.each(names)('%s', (name) => {
     }
   });
 
-  test('loads, runs and reports nothing', () => {
+  test('makes no requests, runs no scripts and logs no errors', () => {
     expect(opened.strange).toEqual([]);
   });
 });
@@ -188,7 +188,7 @@ test.each([
   });
 });
 
-test('the keyboard reaches everything, in order, and shows where it is', async () => {
+test('every control can be reached by keyboard, in order, with a visible focus', async () => {
   await inPage(three, {}, async (page) => {
     const stops = await page.evaluate(reachable);
     const visited: string[] = [];
@@ -201,7 +201,7 @@ test('the keyboard reaches everything, in order, and shows where it is', async (
   });
 });
 
-test('the first key leads to the scripts, and the space bar ticks', async () => {
+test('the first tab stop skips to the scripts, and the space bar ticks a checkbox', async () => {
   await inPage(three, {}, async (page) => {
     await page.keyboard.press('Tab');
     await page.keyboard.press('Enter');
@@ -213,7 +213,7 @@ test('the first key leads to the scripts, and the space bar ticks', async () => 
   });
 });
 
-test('a screen reader hears every heading, box, field, drawing and table by its name', async () => {
+test('every heading, checkbox, field, diagram and table has an accessible name', async () => {
   let tree = '';
   await inPage(three, {}, async (page) => {
     tree = await page.locator('body').ariaSnapshot();
@@ -231,7 +231,7 @@ test('a screen reader hears every heading, box, field, drawing and table by its 
   expect(wanted.filter((line) => !tree.includes(line))).toEqual([]);
 });
 
-test('paper has boxes, lines to write on, and no contents', async () => {
+test('the printed page has checkboxes and lines to write on, but no table of contents', async () => {
   await inPage(three, { colorScheme: 'dark' }, async (page) => {
     await page.emulateMedia({ media: 'print', colorScheme: 'dark' });
     const count = (selector: string) => page.evaluate(shown, selector);
@@ -246,7 +246,7 @@ test('paper has boxes, lines to write on, and no contents', async () => {
   });
 });
 
-test('without scripts it is the same', async () => {
+test('works with JavaScript disabled', async () => {
   const pictures: string[] = [];
   for (const javaScriptEnabled of [true, false]) {
     await inPage(three, { javaScriptEnabled }, async (page) => {
@@ -256,7 +256,7 @@ test('without scripts it is the same', async () => {
   expect(pictures[0] === pictures[1]).toBe(true);
 });
 
-test('markup in values stays text', async () => {
+test('markup in values is escaped', async () => {
   await inPage('hostile', {}, async (page) => {
     expect(await page.title()).toMatch(/^Runbook: /u);
     expect(await page.locator('script, img').count()).toBe(0);

@@ -56,7 +56,7 @@ const imports: readonly Import[] = files.flatMap((from) =>
   })),
 );
 
-test('every file has its layer, and imports are seen', () => {
+test('every file belongs to a layer, and its imports are detected', () => {
   expect(files.filter((path) => layerOf(path) < 0)).toEqual([]);
   expect(imports.length).toBeGreaterThan(50);
   expect(imports).toContainEqual({
@@ -70,7 +70,7 @@ test('no layer imports from a later one', () => {
   expect(imports.filter((each) => layerOf(each.to) > layerOf(each.from))).toEqual([]);
 });
 
-test('what is emitted depends on the plan alone', () => {
+test('the emitted files depend only on the plan', () => {
   const known = imports.filter(
     ({ from, to }) =>
       from.startsWith('emit/') && (to.startsWith('inventory/') || to === 'cluster/quorum.ts'),

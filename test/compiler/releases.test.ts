@@ -73,7 +73,7 @@ const made = await compileFile(
 );
 expect(made.diagnostics).toEqual([]);
 
-test('plan compile --check of a bundle with --lost: it need not be repeated', async () => {
+test('plan compile --check does not need the --lost option again', async () => {
   const inventory = join(newest, 'inventory.json');
   const check = (lost: readonly string[]) => {
     const destination = { directory: newest, compareOnly: true };
@@ -130,7 +130,7 @@ describe.each(releases)('of %s', (commit) => {
     }
   });
 
-  test('plan compile --out: it is renamed, as it is', async () => {
+  test('plan compile --out: the old bundle is renamed unchanged', async () => {
     for (const name of ['lost', 'before-the-incident']) {
       const target = join(place, `${commit}-${name}`);
       cpSync(bundle(name), target, { recursive: true });
@@ -260,10 +260,10 @@ test('plan record reads the logs of 2a02352, and leaves backups out of the incid
 });
 
 // In 7763b7b there was neither evidence nor a record, and no archive.
-describe('of 53a20cd', () => {
+describe('files written by 53a20cd', () => {
   const left = (name: string) => join(fixtures, '53a20cd', name);
 
-  test('plan pack: the same bytes as then', async () => {
+  test('plan pack: the archives are byte-identical', async () => {
     const out = join(place, 'packed');
     const packed = await packBundle(join(place, '53a20cd/lost'), {
       out,
@@ -278,7 +278,7 @@ describe('of 53a20cd', () => {
     ]);
   });
 
-  test('plan choose: the a triage.sh report', async () => {
+  test('plan choose: reads a triage.sh report', async () => {
     const request = {
       ...declared,
       destination: null,

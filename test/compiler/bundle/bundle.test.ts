@@ -8,7 +8,7 @@ import { inventoryOf, inventoryText, planOf, type World } from '../inventories.t
 const templates = loadTemplates();
 const declared: World = { servers: ['alive', 'returning', 'returning'] };
 
-test('a bundle: plan, inventory, runbook, scripts, sums last', () => {
+test('a bundle has the plan, inventory, runbook and scripts, with the checksums last', () => {
   const files = [...emitBundle([planOf(declared)], inventoryText(declared), templates)];
   expect(files.map(({ path }) => path)).toEqual([
     ...['plan.json', 'inventory.json'],
@@ -21,7 +21,7 @@ test('a bundle: plan, inventory, runbook, scripts, sums last', () => {
   for (const { path, mode } of files) expect(mode).toBe(path.endsWith('.sh') ? 0o755 : 0o644);
 });
 
-test('the sums are those of the files, sorted by path, in the form of coreutils', () => {
+test('SHA256SUMS lists every file, sorted by path, in coreutils format', () => {
   const files = [...emitBundle([planOf(declared)], inventoryText(declared), templates)];
   const sums = files.at(-1)?.text ?? '';
   const read = readManifest(sums) ?? [];
@@ -31,7 +31,7 @@ test('the sums are those of the files, sorted by path, in the form of coreutils'
   expect(read.map(({ path }) => path)).toEqual(read.map(({ path }) => path).sort());
 });
 
-test('before an incident: a folder for each candidate, which is a complete bundle', () => {
+test('a pre-incident bundle has a complete bundle for each candidate host', () => {
   const inventory = inventoryOf({ servers: ['-', '-'] });
   const text = inventoryText({ servers: ['-', '-'] });
   const plans = buildPlans(inventory);
@@ -54,7 +54,7 @@ test('before an incident: a folder for each candidate, which is a complete bundl
   }
 });
 
-test('line ends of the inventory do not reach the bundle', () => {
+test('the line endings of the inventory do not affect the bundle', () => {
   const text = inventoryText(declared);
   const copy = (given: string) =>
     [...emitBundle([planOf(declared)], given, templates)].find(
@@ -63,7 +63,7 @@ test('line ends of the inventory do not reach the bundle', () => {
   expect(copy(text.replaceAll('\n', '\r\n'))).toEqual(copy(`${text}\n`));
 });
 
-describe('a manifest is not believed', () => {
+describe('an invalid manifest is rejected', () => {
   const sum = 'a'.repeat(64);
   test.each([
     ['nothing', ''],
@@ -77,7 +77,7 @@ describe('a manifest is not believed', () => {
     expect(readManifest(text)).toBeNull();
   });
 
-  test('else it is', () => {
+  test('a valid one is accepted', () => {
     expect(readManifest(`${sum}  a b/c.sh\n`)).toEqual([{ path: 'a b/c.sh', sha256: sum }]);
   });
 });

@@ -68,7 +68,7 @@ function paths(some: readonly EmittedFile[]): readonly string[] {
   return [...new Set([...some.map(({ path }) => path), ...folders])].sort();
 }
 
-test('written where nothing is, with modes that no umask changes', async () => {
+test('writes a new directory, with modes that do not depend on the umask', async () => {
   const umask = process.umask(0o077);
   try {
     expect(await write(join(place, 'deep/er'))).toBe('written');
@@ -81,7 +81,7 @@ test('written where nothing is, with modes that no umask changes', async () => {
   ]);
 });
 
-test('an empty directory is taken, the same bundle left alone, another one replaced', async () => {
+test('uses an empty directory, keeps an identical bundle, and replaces a different one', async () => {
   const target = join(place, 'out');
   mkdirSync(target);
   expect(await write(target)).toBe('written');
@@ -98,7 +98,7 @@ test('an empty directory is taken, the same bundle left alone, another one repla
   ]);
 });
 
-test('whatever bundle is replaced: it is kept with all that is in it, and reported', async () => {
+test('a replaced bundle is kept in full, and reported', async () => {
   const target = join(place, 'out');
   const replaced = async (some: Files) => (await delivered(target, some)).delivered?.replaced;
   expect(await replaced(early)).toBeNull();
@@ -130,7 +130,7 @@ test('a missing file is written again', async () => {
   expect(listing(target)).toEqual(paths(one));
 });
 
-test('what fails while it is made leaves nothing, not even the folders above', async () => {
+test('a failed write leaves nothing behind, not even parent directories', async () => {
   function* failing(): Generator<EmittedFile> {
     yield* one;
     throw new Error('no template');
@@ -139,14 +139,14 @@ test('what fails while it is made leaves nothing, not even the folders above', a
   expect(readdirSync(place)).toEqual([]);
 });
 
-test('every kind of bundle is known as one', async () => {
+test('recognizes every kind of bundle', async () => {
   for (const [name, some] of Object.entries({ one, two, early })) {
     await write(join(place, name), some);
     expect(isBundle(join(place, name))).toBe(true);
   }
 });
 
-describe('never taken, and left as it is', () => {
+describe('destinations that are refused and left unchanged', () => {
   const target = () => join(place, 'out');
   const sums = (texts: Readonly<Record<string, string>>) => {
     mkdirSync(target(), { recursive: true });
@@ -230,7 +230,7 @@ describe('never taken, and left as it is', () => {
   });
 });
 
-test('a bundle is never written into another one, of any kind and by any way', async () => {
+test('a bundle is never written inside another bundle', async () => {
   await write(join(place, 'one'));
   await write(join(place, 'early'), early);
   symlinkSync('one', join(place, 'link'));
@@ -241,7 +241,7 @@ test('a bundle is never written into another one, of any kind and by any way', a
   expect(await write(join(place, 'next'), two)).toBe('written');
 });
 
-describe('interrupted, or not alone', () => {
+describe('interrupted and concurrent runs', () => {
   const target = () => join(place, 'out');
   /** The hidden directory of a run. */
   const left = (pid: number | string, host = hostname()) => {
@@ -250,7 +250,7 @@ describe('interrupted, or not alone', () => {
     return directory;
   };
 
-  test('what was changed while plan was running is kept with the old bundle', async () => {
+  test('edits made while plan was running are kept with the old bundle', async () => {
     await write(target());
     function* meanwhile(): Generator<EmittedFile> {
       yield* two;
@@ -260,7 +260,7 @@ describe('interrupted, or not alone', () => {
     expect(readFileSync(join(place, 'out.replaced-1/RUNBOOK.md'), 'utf8')).toContain('[x] done');
   });
 
-  test('something else that has appeared since is left alone', async () => {
+  test('a destination that appears during the run is not overwritten', async () => {
     function* meanwhile(): Generator<EmittedFile> {
       yield* two;
       mkdirSync(target());
@@ -274,7 +274,7 @@ describe('interrupted, or not alone', () => {
     expect(readdirSync(target())).toEqual(['thesis.txt']);
   });
 
-  test('the new bundle cannot take its place: the old one comes back', async () => {
+  test('the old bundle is restored if the new one cannot be moved into place', async () => {
     await write(target());
     expect(() => publishBundle(join(place, 'nowhere'), target())).toThrow('ENOENT');
     expect(readdirSync(place)).toEqual(['out']);
@@ -293,7 +293,7 @@ describe('interrupted, or not alone', () => {
     expect(listing(join(place, 'out.replaced-1'))).toEqual(paths(one));
   });
 
-  test('what a killed run has left is removed, and nothing else', async () => {
+  test('removes the leftovers of a killed run, and nothing else', async () => {
     left(2 ** 22 - 3);
     const others = [left(process.pid), left('notes'), left(2 ** 22 - 3, 'elsewhere')];
     expect(await write(target())).toBe('written');
@@ -301,17 +301,17 @@ describe('interrupted, or not alone', () => {
   });
 });
 
-describe('compared', () => {
+describe('comparing with a bundle on disk', () => {
   const target = () => join(place, 'out');
   const found = (some: readonly EmittedFile[] = one) =>
     compareBundle(target(), some).map(({ code, what }) => `${code} ${what}`);
 
-  test('the same', async () => {
+  test('an identical bundle has no differences', async () => {
     await write(target());
     expect(found()).toEqual([]);
   });
 
-  test('missing, changed, extra, another mode, an empty folder', async () => {
+  test('reports missing, changed and extra files, wrong modes and empty directories', async () => {
     await write(target());
     rmSync(join(target(), 'plan.json'));
     appendFileSync(join(target(), 'RUNBOOK.md'), 'x');
@@ -327,7 +327,7 @@ describe('compared', () => {
     ]);
   });
 
-  test('after a copy over FAT, where all files have one mode: a line for each fault', async () => {
+  test('summarizes the wrong modes after a copy over FAT', async () => {
     await write(target());
     for (const { path } of one) chmodSync(join(target(), path), 0o777);
     const first = one[2]?.path;
@@ -337,12 +337,12 @@ describe('compared', () => {
     ]);
   });
 
-  test('from a missing directory: one line, and it is not created', () => {
+  test('reports a missing directory once, without creating it', () => {
     expect(found()).toEqual([`BUN017 ${target()} does not exist`]);
     expect(existsSync(target())).toBe(false);
   });
 
-  test('bytes, not text: what is not UTF-8 differs, also if it is decoded to the same', async () => {
+  test('compares bytes, so invalid UTF-8 differs even if it decodes to the same text', async () => {
     await write(target());
     const file = one.find(({ path }) => path === 'RUNBOOK.md');
     const odd = one.map((each) =>
@@ -355,7 +355,7 @@ describe('compared', () => {
     expect(found(odd)).toEqual(['BUN011 RUNBOOK.md differs']);
   });
 
-  test('only the layout of the inventory', async () => {
+  test('a change of only the formatting of the inventory', async () => {
     const world: World = { servers: ['-', '-'] };
     await write(target(), early);
     const text = JSON.stringify(JSON.parse(inventoryText(world)), null, 4);
@@ -369,6 +369,6 @@ describe('compared', () => {
   });
 });
 
-test('a place that fits has nothing to say', () => {
+test('a suitable destination has no diagnostics', () => {
   expect(checkDestination(join(place, 'out'))).toBeNull();
 });

@@ -19,7 +19,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
-test('bash reads every script', async () => {
+test('every script passes bash -n', async () => {
   expect(await checkSyntax(folder, ['good.sh', 'sloppy.sh'])).toEqual([]);
   expect(await checkSyntax(folder, ['good.sh', 'broken.sh'])).toMatchObject([
     { code: 'CHK001', file: 'broken.sh', line: 4 },
@@ -36,7 +36,7 @@ function onlyOnPath(commands: Readonly<Record<string, string>>): void {
 }
 afterEach(() => vi.unstubAllEnvs());
 
-test('the bash of macOS does not judge the scripts, and the result says so', async () => {
+test('the syntax check is skipped with the old bash of macOS, and the result says so', async () => {
   onlyOnPath({
     bash: '[ "$1" = -c ] && echo "3.2.57(1)-release" || { echo "x: line 1: syntax error" >&2; exit 2; }',
     shellcheck: `[ "$1" = --version ] && echo 'version: 9' || echo '{"comments":[]}'`,
@@ -47,7 +47,7 @@ test('the bash of macOS does not judge the scripts, and the result says so', asy
   expect(linter.unchecked).toMatch(/^skipped "bash -n": found bash 3\.2, but/u);
 });
 
-test('without ShellCheck one line says so, and the wait for a download is short and comes once', async () => {
+test('a missing ShellCheck is reported in one line, after a single short download attempt', async () => {
   onlyOnPath({ bash: '[ "$1" = -n ] || echo 5.2' });
   vi.stubEnv('TMPDIR', mkdtempSync(join(folder, 'tmp ')));
   // Like a firewall that drops packets. The program that downloads never begins, so nobody is contacted.
@@ -67,7 +67,7 @@ test('without ShellCheck one line says so, and the wait for a download is short 
   });
 });
 
-test('ShellCheck finds what it finds, with its place', async () => {
+test('ShellCheck findings are reported with their location', async () => {
   const { linter, findings } = await lintScripts(folder, ['good.sh', 'sloppy.sh'], { given: null });
   expect(linter.found).toBe(true);
   expect(findings).toMatchObject([
@@ -76,7 +76,7 @@ test('ShellCheck finds what it finds, with its place', async () => {
   expect(findings[0]?.what).toContain('SC2086');
 });
 
-test('of our scripts what the inventory determines is read, and the functions only if asked for', async () => {
+test('lints the parts that depend on the inventory, and the functions only on request', async () => {
   const sloppy = (name: string) => `${name}() {\n  printf '%s\\n' $1\n}\n`;
   const page = `#!/usr/bin/env bash\n#\n\n${sloppy('change')}`;
   const rest = `# ---- what the page calls\n\n${sloppy('shared')}\n# ---- frame\n`;
@@ -115,12 +115,12 @@ function fake(name: string, version: string, body: string): string {
   return path;
 }
 
-describe('a ShellCheck that is named', () => {
+describe('a ShellCheck chosen by the user', () => {
   const comment =
     '{"file":"good.sh","line":1,"column":2,"level":"info","code":9999,"message":"from the fake"}';
   const found = `echo '{"comments":[${comment}]}'; exit 1`;
 
-  test('is the one used, and says how far it is', async () => {
+  test('is used, and progress is reported', async () => {
     const given = fake('my shellcheck', '7.7', found);
     const said: string[] = [];
     const progress = (doing: string) => said.push(doing);
@@ -130,7 +130,7 @@ describe('a ShellCheck that is named', () => {
     expect(said.at(-1)).toBe('Linting with ShellCheck 7.7: 1 of 1 distinct scripts');
   });
 
-  test('by a path from where the user stands, or by its name on the PATH', async () => {
+  test('is found by a relative path or on the PATH', async () => {
     fake('shellcheck-7.8', '7.8', found);
     const here = relative(process.cwd(), join(folder, 'shellcheck-7.8'));
     expect(here).toMatch(/^\.\./u);
@@ -148,7 +148,7 @@ describe('a ShellCheck that is named', () => {
     ['has a name that is not on the PATH', () => 'no-such-shellcheck', /it is not on the PATH/u],
     ['is a directory', () => folder, /it is not a file/u],
     ['is not executable', () => join(folder, 'good.sh'), /it is not executable/u],
-  ])('%s: this is known before anything is written', async (_, given, want) => {
+  ])('%s: detected before anything is written', async (_, given, want) => {
     expect(await findShellcheckProblem(given())).toMatch(want);
     const { linter } = await lintScripts(folder, ['good.sh'], { given: given() });
     expect(linter).toMatchObject({ found: false, because: expect.stringMatching(want) });
@@ -176,7 +176,7 @@ describe('a ShellCheck that is named', () => {
     expect(findings).toEqual([]);
   });
 
-  test('hangs: it is ended with all that it started', async () => {
+  test('is killed with its children if it hangs', async () => {
     const pid = join(folder, 'pid');
     const given = fake('hangs', '1', `sleep 600 & echo $! >'${pid}'; wait`);
     const began = performance.now();

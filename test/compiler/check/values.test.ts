@@ -67,7 +67,7 @@ function filesOf(value: (n: number) => string) {
   return [...emitBundle(buildPlans(parsed.inventory), text, loadTemplates())];
 }
 
-test.each(odd)('quoted, and found as one value: %j', (value) => {
+test.each(odd)('is quoted as a single word: %j', (value) => {
   expect(sh(value).match(quotedValue)).toEqual([sh(value)]);
 });
 
@@ -89,7 +89,7 @@ release.each(['0.8.0', '0.11.0'])(
   },
 );
 
-test('scripts are taken apart as with plain values', () => {
+test('unusual values do not change how a script is parsed', () => {
   const shapes = (value: (n: number) => string) =>
     filesOf(value).flatMap(({ text }) => {
       const { functions, runtime } = splitScript(text);

@@ -39,7 +39,7 @@ beforeAll(() => {
 afterAll(() => rmSync(place, { recursive: true }));
 
 describe('plan compile', () => {
-  test('without --out: a directory with the name of the cluster next to the inventory', () => {
+  test('without --out, writes a directory named after the cluster next to the inventory', () => {
     const folder = join(place, 'some where');
     mkdirSync(folder);
     writeFileSync(join(folder, 'inventory.json'), undeclared);
@@ -57,7 +57,7 @@ describe('plan compile', () => {
     expect(here.stdout).toMatch(/^acme: \d+ scripts, \d+ files, unchanged$/mu);
   });
 
-  test('a bundle that is replaced is named, and where it is now', () => {
+  test('says where a replaced bundle was moved', () => {
     const compile = ['compile', 'undeclared.json', '--out', 'sub/hurry', '--no-lint'];
     expect(plan(compile).stdout).not.toContain('replaced');
     const ran = plan([...compile, '--lost', 's-1,s-2,s-3']);
@@ -84,7 +84,7 @@ describe('plan compile', () => {
   });
 });
 
-test('release and commit are in the bundle: in the plan, and where people begin to read', () => {
+test('records the release and commit in the plan and on the first page', () => {
   expect(plan(['--version']).stdout).toMatch(/^\d+\.\d+\.\d+\n$/u);
   // As `npm run build` writes it.
   writeFileSync(join(place, 'dist/commit'), '1d3da6353e10\n');
@@ -119,7 +119,7 @@ describe('plan validate', () => {
     });
   });
 
-  test('problems, each with its line and a caret', () => {
+  test('shows each problem with its source line and a caret', () => {
     const ran = plan(['validate', 'wrong.json']);
     expect(ran).toMatchObject({ status: 1, stdout: '' });
     expect(ran.stderr).toContain(
@@ -132,7 +132,7 @@ describe('plan validate', () => {
     );
   });
 
-  test('the quorum is kept, a host of --lost is unknown, a warning with --strict', () => {
+  test('reports an intact quorum and an unknown --lost host, and --strict fails on a warning', () => {
     expect(plan(['validate', 'kept.json']).stderr).toContain('warning[INV034]');
     expect(plan(['validate', 'undeclared.json', '--lost', 's-9']).stderr).toContain('INV042');
     expect(plan(['validate', 'alone.json']).status).toBe(0);
@@ -142,7 +142,7 @@ describe('plan validate', () => {
 });
 
 describe('plan quorum', () => {
-  test('before an incident, with losses, and kept', () => {
+  test('reports a cluster without losses, with lost quorum and with intact quorum', () => {
     expect(plan(['quorum', 'undeclared.json']).stdout).toBe(
       'No losses declared: 5 servers, 3 are required for quorum\n' +
         'server hosts: s-1, s-2, s-3, s-4, s-5\n' +
@@ -157,7 +157,7 @@ describe('plan quorum', () => {
     );
   });
 
-  test('as data, also if no host is left', () => {
+  test('prints JSON, even if no host is left', () => {
     const ran = plan(['quorum', 'alone.json', '--lost', 's-1', '--json']);
     expect(ran.status).toBe(0);
     expect(JSON.parse(ran.stdout)).toMatchObject({
@@ -179,7 +179,7 @@ describe('plan explain', () => {
     expect(stdout).toContain('INV034   warning  the declared losses leave quorum intact\n');
   });
 
-  test('a code in any case, as text and as data', () => {
+  test('accepts a code in any case, and prints text or JSON', () => {
     const ran = plan(['explain', 'inv034']);
     expect(ran.status).toBe(0);
     expect(ran.stdout).toMatch(/^INV034 \(warning\): the declared losses leave quorum intact/u);
@@ -187,7 +187,7 @@ describe('plan explain', () => {
     expect(result).toMatchObject({ code: 'INV034', severity: 'warning' });
   });
 
-  test('a word of a title: the page if one has it, or else the list of those that have it', () => {
+  test('searches titles, and prints the entry for one match or a list for several', () => {
     const one = plan(['explain', 'quorum']);
     expect(one).toMatchObject({ status: 0, stderr: '' });
     expect(one.stdout).toBe(plan(['explain', 'INV034']).stdout);
@@ -202,7 +202,7 @@ describe('plan explain', () => {
     ['INV43', 'INV043'],
     ['34', 'INV034'],
     ['INVO34', 'INV034'],
-  ])('%s is none: %s is near', (what, near) => {
+  ])('%s is unknown, and %s is suggested', (what, near) => {
     const ran = plan(['explain', what]);
     expect(ran.status).toBe(2);
     expect(ran.stderr).toContain(`"${what}" is neither a diagnostic code nor a file`);
@@ -235,7 +235,7 @@ describe('--format', () => {
     expect(good.stdout).toMatch(/^::notice file=alone\.json,.*\nalone\.json: valid/u);
   });
 
-  test('sarif: one run, with the rules that were broken', () => {
+  test('sarif: one run, with the violated rules', () => {
     const ran = plan(['validate', 'wrong.json', '--format', 'sarif']);
     expect(ran).toMatchObject({ status: 1, stderr: '' });
     const log: Log = JSON.parse(ran.stdout);

@@ -53,7 +53,7 @@ function inFish(line: string): readonly string[] {
   return ran.stdout.split('\n').flatMap((each) => each.split('\t')[0] || []);
 }
 
-test.each(['bash', 'zsh', 'fish'])('%s reads its script', (shell) => {
+test.each(['bash', 'zsh', 'fish'])('%s parses its completion script', (shell) => {
   const ran = spawnSync(shell, ['-n', shell], { cwd: place, encoding: 'utf8' });
   expect(ran).toMatchObject({ status: 0, stderr: '' });
 });
@@ -65,7 +65,7 @@ test('ShellCheck finds nothing in the script for bash', async () => {
 });
 
 describe('bash', () => {
-  test('commands, and the options of each', () => {
+  test('completes commands and their options', () => {
     expect(inBash('')).toEqual(names);
     expect(inBash('val')).toEqual(['validate']);
     for (const { name, options } of surface.commands) {
@@ -73,7 +73,7 @@ describe('bash', () => {
     }
   });
 
-  test('values: words, also after =, files, directories, codes', () => {
+  test('completes choices (also after =), files, directories and codes', () => {
     expect(inBash('compile', '--format', '')).toEqual(['text', 'json', 'github', 'sarif']);
     expect(inBash('compile', '--format', '=', 's')).toEqual(['sarif']);
     expect(inBash('compile', '--format', '=')).toHaveLength(4);
@@ -145,7 +145,7 @@ describe('zsh', () => {
 describe('the manual page', () => {
   const page = renderManPage(surface);
 
-  test('has every command and option, and what every value is', () => {
+  test('documents every command, option and value', () => {
     for (const { usage, options, arguments: given } of surface.commands) {
       const flat = usage.replaceAll('-', '\\-');
       expect(page).toContain(`.SS ${flat}\n`);
@@ -155,7 +155,7 @@ describe('the manual page', () => {
     }
   });
 
-  test('groff has nothing to say about it', () => {
+  test('renders without groff warnings', () => {
     const ran = spawnSync('groff', ['-man', '-ww', '-Tutf8'], { input: page, encoding: 'utf8' });
     expect(ran).toMatchObject({ status: 0, stderr: '' });
     expect(ran.stdout).toContain('plan - recover a pgEdge Control Plane');

@@ -49,7 +49,7 @@ function shell(script: string) {
 
 const stackTrace = /^\s+at .*[:(]\d+:\d+\)?$/mu;
 
-describe('inputs that are no files', () => {
+describe('inputs that are not regular files', () => {
   const commands = [
     'compile F --out no --no-lint',
     'validate F',
@@ -92,7 +92,7 @@ describe('inputs that are no files', () => {
     }
   });
 
-  test('each says why', () => {
+  test('each is rejected with a reason', () => {
     const why = (file: string) => plan(['validate', file]).stderr;
     expect(why('fifo')).toContain('it is a pipe with no writer');
     expect(why('/dev/zero')).toContain('it is a device');
@@ -105,7 +105,7 @@ describe('inputs that are no files', () => {
     expect(why('x'.repeat(300))).toContain('the name is too long');
   });
 
-  test('a pipe with a writer, a late one, standard input and a substitution', () => {
+  test('reads named pipes, standard input and process substitutions', () => {
     for (const line of [
       '"$@" validate - <inventory.json',
       'cat inventory.json | "$@" validate -',
@@ -124,7 +124,7 @@ describe('inputs that are no files', () => {
     expect(wrong.stderr).toMatch(/^<stdin>:2:1: error\[INV001\]/u);
   });
 
-  test('more than 16 MiB, from a file and from a pipe', () => {
+  test('rejects more than 16 MiB, from a file or a pipe', () => {
     const ran = shell(
       'head -c 17000000 /dev/zero >large; "$@" validate large; "$@" validate - <large',
     );
@@ -169,7 +169,7 @@ test.each<readonly [string, string, string]>([
     `{ printf '{'; yes '"a":1,' | tr -d '\\n' | head -c 300000; echo '"a":1}'; }`,
     'INV003',
   ],
-])('10 MB of rubbish: %s', (_, make, code) => {
+])('rejects 10 MB of invalid input: %s', (_, make, code) => {
   shell(`${make} >rubbish.json`);
   writeFileSync(
     join(place, 'peak.cjs'),
@@ -193,7 +193,7 @@ test.each<readonly [string, string, string]>([
     console.log(code, kib / 1024, 'MiB', seconds, 's', stderr.length, 'bytes');
 });
 
-test('at most 50 diagnostics, and how many more', () => {
+test('prints at most 50 diagnostics, and counts the rest', () => {
   const keys = Object.fromEntries(Array.from({ length: 80 }, (_, n) => [`k${n}`, n]));
   writeFileSync(
     join(place, 'many.json'),
@@ -206,7 +206,7 @@ test('at most 50 diagnostics, and how many more', () => {
   expect([said.diagnostics.length, said.more]).toEqual([50, 30]);
 });
 
-describe('errors of the operating system', () => {
+describe('operating system errors', () => {
   const refused = (line: string, want: RegExp) => {
     const ran = shell(line);
     expect(`${ran.stdout}${ran.stderr}`).toMatch(want);
@@ -224,11 +224,11 @@ describe('errors of the operating system', () => {
     expect(refused('"$@" validate nowhere.json 2>/dev/full', /^$/u).status).toBe(2);
   });
 
-  test('a reader that has gone', () => {
+  test('standard output is a closed pipe', () => {
     expect(refused('"$@" schema | true', /^$/u).status).toBe(0);
   });
 
-  test('TMPDIR is not there', () => {
+  test('TMPDIR does not exist', () => {
     const ran = shell('TMPDIR=/nowhere "$@" compile inventory.json --out tmpless');
     expect(ran.stderr).not.toMatch(stackTrace);
     expect(ran.status).toBe(0);
@@ -242,7 +242,7 @@ describe('errors of the operating system', () => {
     );
   });
 
-  test('a disk that is full, and a directory that cannot be written', () => {
+  test('the disk is full, or the directory is not writable', () => {
     const ran =
       shell(`set -e; mkdir small; mount -t tmpfs -o size=100k none small 2>/dev/null || exit 99
       "$@" compile inventory.json --out small/out --no-lint || echo "status $?"; ls -A small; umount small`);
@@ -252,7 +252,7 @@ describe('errors of the operating system', () => {
     expect(ran.stdout).toBe('status 2\n');
   });
 
-  test('plan init on a full disk leaves no part of an inventory', () => {
+  test('plan init leaves no partial inventory on a full disk', () => {
     const host = { id: 'h-1', peer_addresses: ['10.0.0.1'], etcd_mode: 'server' };
     writeFileSync(join(place, 'hosts.json'), JSON.stringify({ hosts: [host] }));
     const ran =
@@ -265,7 +265,7 @@ describe('errors of the operating system', () => {
     expect(ran.stdout).toBe('status 2\nfill\n');
   });
 
-  test.each(['', '--json', '--format=json'])('a bug of ours %s', (form) => {
+  test.each(['', '--json', '--format=json'])('reports an internal error %s', (form) => {
     const folder = join(place, 'broken');
     cpSync(join(place, 'dist'), join(folder, 'dist'), { recursive: true });
     for (const name of ['templates', 'node_modules', 'package.json']) {
@@ -291,7 +291,7 @@ describe('errors of the operating system', () => {
     }
   });
 
-  test('templates that cannot be read are no bug, also in JSON', () => {
+  test('unreadable templates are not reported as a bug, in text or JSON', () => {
     const folder = join(place, 'bare');
     cpSync(join(place, 'dist'), join(folder, 'dist'), { recursive: true });
     copyFileSync(join(place, 'package.json'), join(folder, 'package.json'));
@@ -348,7 +348,7 @@ describe('signals', () => {
     expect(existsSync(join(place, 'stopped'))).toBe(false);
   });
 
-  test('killed: the next run removes what is left; a second one at the same time does not', async () => {
+  test('the next run cleans up after a killed one, but a concurrent run does not', async () => {
     const compile = ['compile', 'inventory.json', '--out', 'killed', '--no-lint'];
     const child = await waiting('killed');
     expect(plan(compile).status).toBe(0);
@@ -378,7 +378,7 @@ describe('signals', () => {
 });
 
 describe('options', () => {
-  test('--lost of an empty variable names no host, and an empty id in a list is left out', () => {
+  test('an empty --lost names no host, and an empty id in a list is ignored', () => {
     for (const empty of ['--lost=', '--lost=,']) {
       const ran = plan(['validate', 'open.json', empty]);
       expect(ran.status).toBe(0);
@@ -388,7 +388,7 @@ describe('options', () => {
     expect(ran).toMatchObject({ status: 0, stderr: '' });
   });
 
-  test('--lost that is repeated adds up', () => {
+  test('repeated --lost options accumulate', () => {
     const once = plan(['quorum', 'open.json', '--lost', 's-1,s-2', '--json']);
     const twice = plan(['quorum', 'open.json', '--lost', 's-1', '--lost', 's-2', '--json']);
     expect(JSON.parse(twice.stdout).result.lost).toEqual(['s-1', 's-2']);
@@ -424,7 +424,7 @@ describe('options', () => {
     ['init --from-hosts a --from-hosts b'],
     ['compile open.json --out a --diff'],
     ['compile open.json --diff'],
-  ])('plan %s is a mistake', (line) => {
+  ])('plan %s is a usage error', (line) => {
     const ran = plan(line.split(' '));
     expect(ran.status).toBe(2);
     expect(ran.stderr).toMatch(/^error: /u);
@@ -464,7 +464,7 @@ describe('--check --diff', () => {
 });
 
 describe('a plan belongs to the inventory next to it', () => {
-  test('another inventory is refused, its own with --lost is not', () => {
+  test('rejects another inventory, but accepts its own with --lost', () => {
     expect(
       plan(['compile', 'open.json', '--lost', 's-2,s-3', '--out', 'own', '--no-lint']).status,
     ).toBe(0);

@@ -49,7 +49,7 @@ function contents(root: string): Readonly<Record<string, string>> {
   );
 }
 
-test('compile, check the sums, compare, emit again: the same bytes', () => {
+test('compile, --check and emit agree byte for byte, and the checksums match', () => {
   const file = inventory('round', lost);
   const out = join(place, 'round');
   const compiled = plan(['compile', file, '--out', out, '--no-lint']);
@@ -67,7 +67,7 @@ test('compile, check the sums, compare, emit again: the same bytes', () => {
   expect(plan(['compile', file, '--out', out, '--no-lint']).stdout).toContain('unchanged');
 });
 
-test('the same bytes from another directory, locale, time zone, umask and home', () => {
+test('the output does not depend on the directory, locale, time zone, umask or home', () => {
   const file = inventory('where', lost);
   const here = plan(['compile', file, '--out', join(place, 'here'), '--no-lint']);
   const other = mkdtempSync(join(place, 'other '));
@@ -100,7 +100,7 @@ test('the same bytes from another directory, locale, time zone, umask and home',
   expect(modes(join(other, 'there'))).toEqual(modes(join(place, 'here')));
 });
 
-test('--lost declares losses, and a plan of them is emitted again', () => {
+test('--lost declares losses, and the resulting plan can be emitted again', () => {
   const file = inventory('undeclared', { servers: ['-', '-', '-'] });
   const out = join(place, 'lost');
   const ran = plan(['compile', file, '--lost', 's-2,s-3', '--out', out, '--no-lint']);
@@ -111,7 +111,7 @@ test('--lost declares losses, and a plan of them is emitted again', () => {
   expect(unknown.stderr).toContain('INV042');
 });
 
-test('before an incident: one bundle for each candidate, each emitted again alone', () => {
+test('before an incident, each candidate gets a bundle that can be emitted on its own', () => {
   const file = inventory('before', { servers: ['-', '-'] });
   const out = join(place, 'before');
   expect(plan(['compile', file, '--out', out, '--no-lint']).status).toBe(0);
@@ -132,7 +132,7 @@ test('before an incident: one bundle for each candidate, each emitted again alon
   expect(contents(alone)).toEqual(contents(join(out, 's-2')));
 });
 
-test('a reader that has seen enough is no mistake', () => {
+test('a pipe that closes early is not an error', () => {
   const ran = spawnSync(
     'bash',
     ['-c', 'set -o pipefail; "$0" "$1" schema | head -c 10', process.execPath, cli],
@@ -143,7 +143,7 @@ test('a reader that has seen enough is no mistake', () => {
 });
 
 describe('quorum', () => {
-  test('4 servers, 2 lost: lost', () => {
+  test('losing 2 of 4 servers loses quorum', () => {
     const file = inventory('four', { servers: ['alive', 'alive', 'lost', 'lost'] });
     const ran = plan(['compile', file, '--out', join(place, 'four'), '--no-lint']);
     expect(ran.stdout).toContain('Quorum lost: 2 of 4 servers are up, 3 are required');
@@ -216,7 +216,7 @@ describe('ShellCheck', () => {
     return { PATH: bin, SHELLCHECKJS_BIN: join(place, 'nowhere/shellcheck'), TMPDIR: place };
   };
 
-  test('without one the compile succeeds and says so, in one line and as data', () => {
+  test('without it, the compile succeeds and says so in text and JSON', () => {
     const file = inventory('unlinted', lost);
     const args = ['compile', file, '--out', join(place, 'unlinted')];
     const ran = plan(args, { env: bare() });
@@ -353,8 +353,8 @@ describe('help', () => {
   });
 });
 
-describe('in the way', () => {
-  test('a directory of something else is left alone, exit 2', () => {
+describe('an occupied destination', () => {
+  test('an unrelated directory is left alone, with exit status 2', () => {
     const out = join(place, 'taken');
     mkdirSync(out);
     writeFileSync(join(out, 'thesis.txt'), 'mine');
@@ -364,7 +364,7 @@ describe('in the way', () => {
     expect(readdirSync(out)).toEqual(['thesis.txt']);
   });
 
-  test('--check says what differs, exit 1, and writes nothing', () => {
+  test('--check lists the differences, exits with 1 and writes nothing', () => {
     const out = join(place, 'stale');
     plan(['compile', inventory('stale', lost), '--out', out, '--no-lint']);
     const before = contents(out);
@@ -375,7 +375,7 @@ describe('in the way', () => {
     expect(contents(out)).toEqual(before);
   });
 
-  test('a place that cannot be written is exit 2', () => {
+  test('an unwritable destination gives exit status 2', () => {
     const ran = plan(['compile', inventory('nul', lost), '--out', '/proc/nowhere', '--no-lint']);
     expect(ran.status).toBe(2);
     expect(ran.stderr).toContain('BUN005');

@@ -39,7 +39,7 @@ function screen(isTTY: boolean, columns: number) {
   return { stream: { isTTY, columns, write: write as typeof process.stderr.write }, shown };
 }
 
-test('a terminal has one line with what is done and for how long, and then none', () => {
+test('a terminal shows one line with the task and elapsed time, which is then cleared', () => {
   vi.stubEnv('TERM', 'xterm');
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] });
   const { stream, shown } = screen(true, 40);
@@ -69,7 +69,7 @@ test.each([
   expect(canRewrite(stream)).toBe(false);
 });
 
-test('NO_COLOR and FORCE_COLOR decide before the terminal does', () => {
+test('NO_COLOR and FORCE_COLOR override terminal detection', () => {
   const terminal = { isTTY: true };
   expect(colourOn(terminal, { TERM: 'xterm' })).toBe(true);
   expect(colourOn(terminal, { TERM: 'xterm', NO_COLOR: '1' })).toBe(false);

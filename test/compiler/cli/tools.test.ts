@@ -82,7 +82,7 @@ test('compile, compare, emit, pack and verify a bundle with tools', () => {
   expect(json).toMatchObject({ ok: true, result: { manifest: digest, hosts: ['s-2'] } });
 });
 
-test('before an incident the tools are there once, and a folder can be emitted alone', () => {
+test('a pre-incident bundle holds the tools once, and each plan can be emitted on its own', () => {
   const args = ['compile', 'before.json', '--out', 'before', '--tools', releases, '--no-lint'];
   expect(plan(args).status).toBe(0);
   const all = readdirSync(join(place, 'before'), { recursive: true, encoding: 'utf8' });
@@ -95,7 +95,7 @@ test('before an incident the tools are there once, and a folder can be emitted a
   expect(plan(['verify', 'before-packed/acme-s-3.tar.gz']).status).toBe(0);
 });
 
-test('tools that cannot be used: nothing is written, and each problem is reported', () => {
+test('with unusable tools, nothing is written and each problem is reported', () => {
   cpSync(releases, join(place, 'bad'), { recursive: true });
   writeFileSync(join(place, 'bad/etcd'), '#!/bin/sh\n');
   const args = ['compile', 'lost.json', '--out', 'nothing', '--tools', 'bad', '--no-lint'];

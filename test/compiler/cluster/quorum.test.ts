@@ -19,7 +19,7 @@ function client(id: string, state: HostState | null): Voter {
   return { id, mode: 'client', state };
 }
 
-describe('assess', () => {
+describe('assessQuorum', () => {
   test.each([
     [
       'five servers, three lost',
@@ -83,8 +83,8 @@ describe('assess', () => {
   });
 });
 
-describe('the arithmetic', () => {
-  test('the threshold is the least number that is more than half', () => {
+describe('quorum arithmetic', () => {
+  test('the threshold is the smallest majority', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 10_000 }), (n) => {
         expect(quorumSize(n)).toBeGreaterThan(n / 2);
@@ -93,7 +93,7 @@ describe('the arithmetic', () => {
     );
   });
 
-  test('lost and alive together are all, and lost exactly when alive is under the threshold', () => {
+  test('every server is lost or alive, and quorum is lost exactly when too few are alive', () => {
     const state = fc.constantFrom<HostState>('alive', 'returning', 'replaced', 'gone', 'lost');
     fc.assert(
       fc.property(fc.array(state, { minLength: 1, maxLength: 9 }), (states) => {
@@ -140,19 +140,19 @@ describe('chooseRecovery', () => {
       /^the first .* by id; run triage\.sh/u,
     ],
     ['replaced', servers('gone', 'replaced'), none, /replacement machine/u],
-  ])('says how and why: %s', (chosen, hosts, recovery, because) => {
+  ])('explains the choice: %s', (chosen, hosts, recovery, because) => {
     const choice = chooseRecoveryHost({ hosts, recovery });
     expect(choice?.chosen).toBe(chosen);
     expect(choice?.because).toMatch(because);
   });
 });
 
-test('a state anywhere is a declaration', () => {
+test('a state on any host declares an incident', () => {
   expect(hasHostStates({ hosts: servers(null, null) })).toBe(false);
   expect(hasHostStates({ hosts: servers(null, 'alive') })).toBe(true);
 });
 
-describe('recoveryCandidates', () => {
+describe('listRecoveryCandidates', () => {
   const candidates = (hosts: readonly Voter[], host: string | null) =>
     listRecoveryCandidates({ hosts, recovery: { host } }).map((each) => each.host);
 
@@ -162,7 +162,7 @@ describe('recoveryCandidates', () => {
     expect(candidates(hosts, 'host-2')).toEqual(['host-2']);
   });
 
-  test('at the incident: the one chosen, if any', () => {
+  test('during an incident: the chosen host, if any', () => {
     expect(candidates(servers('gone', 'alive', 'lost'), null)).toEqual(['host-2']);
     expect(candidates(servers('gone', 'gone', 'lost'), null)).toEqual([]);
   });

@@ -17,13 +17,13 @@ function at(line: number, column: number, code: keyof typeof codes = 'INV004'): 
 }
 
 describe('formatDiagnostics', () => {
-  test('without the text of the file: what, why, do, and an empty line', () => {
+  test('without the source, prints the problem, reason and remedy', () => {
     expect(formatDiagnostics([at(12, 17)], { colour: false })).toBe(
       'inventory.json:12:17: error[INV004]: what is wrong\n  why: A reason.\n  fix: An act.\n\n',
     );
   });
 
-  test('with it: the line, and a caret under the value', () => {
+  test('with the source, adds the line and a caret under the value', () => {
     const position = { line: 10, column: 3, end: { line: 10, column: 7 } };
     const given = createDiagnostic('INV004', ['inventory.json', position], words);
     const sources = new Map([['inventory.json', `${'\n'.repeat(9)}\t "é😀"\n`]]);
@@ -35,7 +35,7 @@ describe('formatDiagnostics', () => {
     ]);
   });
 
-  test('the first line is one that problem matchers know', () => {
+  test('the first line has the format that problem matchers expect', () => {
     const matcher = /^(.+):(\d+):(\d+): (warning|error)\[([A-Z0-9]+)\]: (.*)$/mu;
     const text = formatDiagnostics([at(12, 17, 'INV023')], { colour: false });
     expect(matcher.exec(text)?.slice(1)).toEqual([
@@ -43,7 +43,7 @@ describe('formatDiagnostics', () => {
     ]);
   });
 
-  test('without a place the file stands alone', () => {
+  test('without a position, prints only the file name', () => {
     const given = createDiagnostic('INV023', 'inventory.json', words);
     expect(formatDiagnostics([given], { colour: false })).toMatch(
       /^inventory\.json: warning\[INV023\]: what/u,
@@ -62,7 +62,7 @@ describe('formatDiagnostics', () => {
     expect(coloured.replace(/\u001b\[[0-9]+m/gu, '')).toBe(plain);
   });
 
-  test('a terminal never gets to obey what a person wrote', () => {
+  test('control characters in the input are escaped', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (what) => {
         const given = { ...at(1, 1), what };
@@ -75,25 +75,25 @@ describe('formatDiagnostics', () => {
   });
 });
 
-test('a finding has its end, or else no position at all', () => {
+test('a finding has both a start and an end, or no position', () => {
   const given = [at(1, 2), createDiagnostic('INV042', 'x', words)];
   expect(given[0]).toMatchObject({ line: 1, column: 2, endLine: 1, endColumn: 2 });
   expect(given[1]).toMatchObject({ line: null, column: null, endLine: null, severity: 'error' });
 });
 
-test('findings are sorted by place, and said once', () => {
+test('findings are sorted by position and deduplicated', () => {
   const given = [at(10, 1), at(2, 9), at(2, 10), at(2, 9, 'INV003'), at(10, 1)];
   const want = [at(2, 9, 'INV003'), at(2, 9), at(2, 10), at(10, 1)];
   expect(sortDiagnostics(given)).toEqual(want);
 });
 
-test('warnings alone are no reason to refuse', () => {
+test('warnings alone do not cause a failure', () => {
   expect(hasErrors([])).toBe(false);
   expect(hasErrors([at(1, 1, 'INV023')])).toBe(false);
   expect(hasErrors([at(1, 1, 'INV023'), at(1, 1)])).toBe(true);
 });
 
-describe('nearest', () => {
+describe('spelling suggestions', () => {
   const known = ['addresses', 'mode', 'dataDirectory', 'host-1', 'host-2'];
   test.each([
     ['adresses', 'addresses'],
@@ -108,7 +108,7 @@ describe('nearest', () => {
     expect(findClosestMatch(word, known)).toBe(want);
   });
 
-  test('finds every known word behind one slip', () => {
+  test('suggests every known word after a single typo', () => {
     const slip = fc.record({ word: fc.constantFrom(...known), place: fc.nat(12) });
     fc.assert(
       fc.property(slip, ({ word, place }) => {
@@ -120,7 +120,7 @@ describe('nearest', () => {
 });
 
 describe('the catalogue', () => {
-  test.each(Object.keys(codes))('%s has a page of its own', (code) => {
+  test.each(Object.keys(codes))('%s has its own explain entry', (code) => {
     const page = explainCode(code);
     expect(page).toMatch(new RegExp(`^${code} \\((error|warning|note)\\): \\S`, 'u'));
     expect(page).toMatch(/[.?)]\n$/u);
@@ -134,7 +134,7 @@ describe('the catalogue', () => {
     expect(new Set(titles).size).toBe(titles.length);
   });
 
-  test('small letters will do, and what is no code has no page', () => {
+  test('accepts lower case, and has no entry for an unknown code', () => {
     expect(explainCode('inv034')).toBe(explainCode('INV034'));
     expect(explainCode('INV999')).toBeNull();
     expect(explainCode('toString')).toBeNull();

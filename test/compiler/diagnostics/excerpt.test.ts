@@ -25,7 +25,7 @@ describe('a caret under the value', () => {
     expect(marked(text)).toEqual(want);
   });
 
-  test('a long line is cut around it', () => {
+  test('a long line is truncated around the value', () => {
     const [line = '', carets = ''] = marked(`${'x'.repeat(5000)}⟦here⟧${'y'.repeat(5000)}`) ?? [];
     expect(line).toMatch(/^…x+herey+…$/u);
     expect(line.indexOf('here')).toBe(carets.indexOf('^'));
@@ -39,12 +39,12 @@ describe('a caret under the value', () => {
     expect(carets).toMatch(/^ {6}\^+$/u);
   });
 
-  test('a position outside of the text has none', () => {
+  test('a position outside the text has no excerpt', () => {
     expect(formatExcerpt('a\nb', { line: 3, column: 1, end: 2 })).toBeNull();
     expect(formatExcerpt('a\nb', { line: 2, column: 9, end: 10 })).toBeNull();
   });
 
-  test('any text: two lines that fit, with the carets below what is marked', () => {
+  test('any text gives two lines that fit, with the carets under the marked value', () => {
     const part = fc
       .string({ unit: 'binary', maxLength: 300 })
       .map((text) => text.replace(/[\n\r]/gu, ''));

@@ -73,7 +73,7 @@ test.each<readonly [string, string, string]>([
   expect(htmlOf(markdown)).toBe(want);
 });
 
-test('sections have a name each', () => {
+test('every section has an anchor', () => {
   const { intro, sections } = convertTemplateToHtml('# D\n\n## One: two, three?\n\na\n\n## If 2\n');
   expect(intro).toBe('<h1>D</h1>\n');
   expect(sections).toEqual([

@@ -19,6 +19,6 @@ test.each([
   ['run a http://10.0.0.1/x', 'run a http://10.0.0.2/x', true],
   ["run a 'b'", "run c 'b'", false],
   ["run a 'b'", 'run a', false],
-])('%s and %s are of one kind: %s', (a, b, want) => {
+])('%s and %s are the same kind of script: %s', (a, b, want) => {
   expect(stripValues(a) === stripValues(b)).toBe(want);
 });

@@ -41,7 +41,7 @@ test('the same plan gives the same bytes', () => {
   expect(pageOf(planOf(mixed))).toBe(pageOf(planOf(mixed)));
 });
 
-test('every planned script has its box, in order, and every step initials and time', () => {
+test('every planned script has a checkbox, in order, and every step has fields for initials and time', () => {
   const html = pageOf(planOf(mixed));
   const way = planOf(mixed).scripts.filter(({ when }) => when === 'always');
   const boxes = [...html.matchAll(/<input type="checkbox"> <span><code>(.+?)<\/code>/gu)];
@@ -52,7 +52,7 @@ test('every planned script has its box, in order, and every step initials and ti
   expect(html.match(/<label>Time: <input type="text"/gu)).toHaveLength(steps);
 });
 
-test('every section of RUNBOOK.md is in the page and in its contents', () => {
+test('every section of RUNBOOK.md is in the page and its table of contents', () => {
   const titles = [...templates.runbook.matchAll(/^## (.*)$/gmu)].map(([, title]) => title);
   const html = pageOf(planOf(mixed));
   const nav = html.slice(html.indexOf('<nav'), html.indexOf('</nav>'));
@@ -68,7 +68,7 @@ test.each<readonly [string, World]>([
   ['one server host', { servers: ['-'] }],
   ['the guide', { ...mixed, recovery: { rejoin: 'guide' } }],
   ['many', { servers: ['alive', 'lost', 'lost'], clients: Array(40).fill('replaced') }],
-])('names are unique and links lead somewhere: %s', (_, world) => {
+])('anchors are unique and links resolve: %s', (_, world) => {
   const html = pageOf(planOf(world));
   const names = [...html.matchAll(/ id="([^"]*)"/gu)].map(([, name]) => name);
   expect(names.filter((name, index) => names.indexOf(name) !== index)).toEqual([]);
@@ -76,7 +76,7 @@ test.each<readonly [string, World]>([
   expect(links.map(([, name]) => name).filter((name) => !names.includes(name))).toEqual([]);
 });
 
-test('a browser loads and runs nothing', () => {
+test('the page has no scripts or external resources', () => {
   const html = pageOf(planOf(mixed));
   expect(html).not.toMatch(/<(?:script|link|img|iframe|object|form)\b|\bon[a-z]+=|url\(|@import/iu);
   expect(html).not.toMatch(/(?:src|href)="(?!#)/u);
@@ -147,7 +147,7 @@ describe('hostile values', () => {
   });
 });
 
-test('a style cannot end its element', () => {
+test('a style sheet cannot close its own element', () => {
   expect(() => renderHtml('{{css a}}', { a: '</style>' })).toThrow(/style/u);
 });
 
@@ -161,7 +161,7 @@ function readDiagrams(world: World): readonly (readonly string[])[] {
   );
 }
 
-test('the diagrams say who votes before, during and after', () => {
+test('the diagrams show the voting members before, during and after the recovery', () => {
   expect(readDiagrams({ servers: ['alive', 'returning', 'gone'], clients: ['alive'] })).toEqual([
     ['Before Votes: 3. Needed: 2.', 's-1 votes', 's-2 votes', 's-3 votes', 'c-1 client'],
     [

@@ -71,7 +71,7 @@ test('every option that the runbook names is in the help of a script', () => {
   expect(text.match(/--[a-z][a-z-]+/gu)?.filter((flag) => !help.includes(flag))).toEqual([]);
 });
 
-test('every planned script has its box, in order, below its host', () => {
+test('every planned script has a checkbox, in order, under its host', () => {
   const text = runbook(mixed);
   const way = planOf(mixed).scripts.filter(({ when }) => when === 'always');
   const boxes = [...text.matchAll(/^- \[ \] `(.+?)`: /gmu)].map(([, path]) => path);

@@ -39,7 +39,7 @@ test.each([
   expect(mentions).toEqual([]);
 });
 
-test('the plan reads back, and restarts client hosts before a removal can wait for them', () => {
+test('the plan round-trips, and restarts client hosts before a removal can wait for them', () => {
   const text = compile(twoLost).find(({ path }) => path === 'plan.json')?.text ?? '';
   const read = readPlan(text, 'plan.json');
   if (!read.ok) throw new Error(JSON.stringify(read.diagnostics));

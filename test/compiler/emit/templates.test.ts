@@ -57,7 +57,7 @@ test.each([
   ['{{#each nope}}x{{/each}}'],
   ['{{#each list}}{{nope}}{{/each}}'],
   ['{{inner.nope}}'],
-])('a field that is not there throws: %s', (template) => {
+])('an unknown field throws: %s', (template) => {
   expect(() => render(template, { list: [{}], inner: {} })).toThrow(/nope/u);
 });
 

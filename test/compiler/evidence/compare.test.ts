@@ -53,7 +53,7 @@ const fresh = evidenceOf('s-2', {
 });
 
 describe('the host with the highest revision is recommended', () => {
-  test('the only survivor, whose revision cannot be read: there is nothing to compare it with', async () => {
+  test('the only survivor is recommended even if its revision is unreadable', async () => {
     const data = { state: 'unread' } as const;
     const { host, because, problems } = await compare([evidenceOf('s-1', { data, etcd: 'mute' })]);
     expect(problems).toEqual([]);
@@ -64,7 +64,7 @@ describe('the host with the highest revision is recommended', () => {
     expect(other.host).toBeNull();
   });
 
-  test('in any order of the files, with what each other one would lose', async () => {
+  test('the ranking ignores file order, and says what each other host would lose', async () => {
     for (const files of [
       [stale, fresh],
       [fresh, stale],
@@ -83,7 +83,7 @@ describe('the host with the highest revision is recommended', () => {
     }
   });
 
-  test('one file is enough: what a host has seen of another one counts', async () => {
+  test('one report is enough, because it includes what the host saw of the others', async () => {
     const seen = {
       's-2': { etcd: 'no-leader', revision: 300, raftIndex: 350, clusterId: 'aa' },
     } as const;
@@ -93,7 +93,7 @@ describe('the host with the highest revision is recommended', () => {
     expect(ranking[0]?.source).toBe('seen from s-1');
   });
 
-  test('of two with the same revision, the one with the later raft index', async () => {
+  test('the higher raft index breaks a tie between revisions', async () => {
     const { host, ranking, notes } = await compare([
       evidenceOf('s-1', { raftIndex: 500 }),
       evidenceOf('s-2', { raftIndex: 502 }),
@@ -123,7 +123,7 @@ describe('the host with the highest revision is recommended', () => {
     expect(notes).toContain('s-1, s-2 are tied. Any of them can be the recovery host');
   });
 
-  test('the newest evidence of a host counts; a copy counts while its data are unchanged', async () => {
+  test('the newest report of a host counts, and a copy counts while its data is unchanged', async () => {
     const lastWrite = '2026-11-03T09:00:00Z';
     const clusterId = 'aa';
     const copy = { state: 'copy', revision: 400, clusterId, lastWrite } as const;
@@ -158,7 +158,7 @@ describe('the host with the highest revision is recommended', () => {
     expect(ranking[1]?.loss).toBe(`201 revisions behind s-2, ${words}`);
   });
 
-  test('a cluster that was not reported is not another one', async () => {
+  test('a missing cluster identity does not count as a different cluster', async () => {
     const seen = { 's-2': { etcd: 'no-leader', revision: 300, raftIndex: 350 } } as const;
     const { host, problems, notes } = await compare([evidenceOf('s-1', { seen })]);
     expect(problems).toEqual([]);
@@ -166,7 +166,7 @@ describe('the host with the highest revision is recommended', () => {
     expect(notes.join()).toMatch(/the etcd cluster ID of s-2 is unknown and was not compared/u);
   });
 
-  test('problems of its own machine are named', async () => {
+  test('problems on the recommended host are listed', async () => {
     const findings = [
       { level: 'problem', about: 'certificates', what: 'etcd-user.crt has expired' },
       { level: 'problem', about: 'hosts', what: 's-3 does not answer' },
@@ -177,7 +177,7 @@ describe('the host with the highest revision is recommended', () => {
     expect(notes.join()).not.toMatch(/s-3 does not answer|much is free/u);
   });
 
-  test('hosts that gave no answer are named, and old evidence', async () => {
+  test('silent hosts and old reports are listed', async () => {
     const { host, notes } = await compare([stale, fresh]);
     expect(host).toBe('s-2');
     expect(notes.join()).toMatch(/unreachable and not compared: s-3/u);
@@ -288,7 +288,7 @@ describe('nothing is recommended', () => {
     expect(lines.at(-1)).toMatch(/^No recovery host is recommended/u);
   });
 
-  test('unless a person leaves the host out', async () => {
+  test('unless the operator excludes the host', async () => {
     const files = [evidenceOf('s-1', { data: stopped, etcd: 'closed' }), fresh];
     const { host, notes } = await compare(files, ['s-1']);
     expect(host).toBe('s-2');
@@ -297,7 +297,7 @@ describe('nothing is recommended', () => {
     expect(seen.host).toBe('s-2');
   });
 
-  test('a host that has a leader cannot be left out', async () => {
+  test('a host that has a leader cannot be excluded', async () => {
     const recovered = { 's-1': { etcd: 'leader', clusterId: 'bb' } } as const;
     const { host, problems } = await compare([evidenceOf('s-2', { seen: recovered })], ['s-1']);
     expect(host).toBeNull();
@@ -309,7 +309,7 @@ describe('nothing is recommended', () => {
     expect(host).toBeNull();
   });
 
-  test('the others are ranked all the same', async () => {
+  test('the others are still ranked', async () => {
     const { ranking } = await compare([stale, fresh, '{']);
     expect(ranking.map(({ host }) => host)).toEqual(['s-2', 's-1']);
   });
@@ -327,7 +327,7 @@ describe('backups', () => {
     ]);
   });
 
-  test('are ranked with the hosts, and lose what came after them', async () => {
+  test('are ranked with the hosts, and lose later changes', async () => {
     const { host, snapshot, snapshots } = await compare([
       evidenceOf('s-1', { snapshots: [snapshotOf(80)] }),
     ]);
@@ -363,7 +363,7 @@ describe('backups', () => {
   });
 });
 
-test('the schema of the evidence is that of the object', () => {
+test('the evidence matches its schema', () => {
   expect(evidenceObject.safeParse(fresh).success).toBe(true);
   expect(evidenceObject.safeParse({ ...fresh, odd: 1 }).success).toBe(false);
   expect(evidenceSchema().required).toContain('verdict');

@@ -135,7 +135,7 @@ function answered(text: string): string {
 }
 
 describe('from an API', () => {
-  test('an inventory with questions; answered, it is the one that a person would write', async () => {
+  test('writes an inventory with open questions that, once answered, equals a hand-written one', async () => {
     const asked: string[] = [];
     const port = await listening(createServer(api(asked, usual)));
     const folder = join(place, 'from api');
@@ -190,7 +190,7 @@ describe('from an API', () => {
     expect(own.inventory).toEqual(hand.inventory);
   });
 
-  test('--check: what has changed in the cluster since an inventory', async () => {
+  test('--check reports how the cluster differs from an inventory', async () => {
     const hosts = listed.hosts.map(({ id, peer_addresses: addresses, data_dir: dataDirectory }) => {
       return { id, addresses, mode: 'server', dataDirectory, machineId: null };
     });
@@ -240,7 +240,7 @@ describe('from an API', () => {
     expect(facts.hosts.map(({ apiPort }) => apiPort)).toEqual([want, undefined, undefined]);
   });
 
-  test('with certificates; without them, and over plain HTTP, it says what is missing', async () => {
+  test('works with client certificates, and says what is missing without them or over plain HTTP', async () => {
     const tls = { key: read('server.key'), cert: read('server.crt'), ca: read('ca.crt') };
     const options = { ...tls, requestCert: true, rejectUnauthorized: true, minVersion: 'TLSv1.3' };
     const port = await listening(
@@ -306,7 +306,7 @@ describe('from an API', () => {
     expect(ran.stderr).toMatch(want);
   });
 
-  test('nobody there', () => {
+  test('nothing is listening', () => {
     const ran = plan(['init', '--from', 'http://127.0.0.1:1', '--out', 'no.json']);
     expect(ran.status).toBe(2);
     expect(ran.stderr).toMatch(
@@ -315,7 +315,7 @@ describe('from an API', () => {
     expect(ran.stderr).toContain('--from-hosts');
   });
 
-  test('a connection without an answer, as without a quorum: a limit', async () => {
+  test('times out if the API never answers, as without quorum', async () => {
     const server = createTcpServer(() => {});
     const port = await listening(server as Server);
     const url = new URL(`http://127.0.0.1:${port}`);
@@ -328,7 +328,7 @@ describe('from an API', () => {
     });
   });
 
-  test('an answer without end: a limit', async () => {
+  test('gives up on an endless response', async () => {
     const port = await listening(
       createServer((_, response) => {
         const more = () => {
@@ -343,7 +343,7 @@ describe('from an API', () => {
     expect(problem).toMatchObject({ what: expect.stringContaining('more than 16 MiB') });
   });
 
-  test('only the hosts: without the other answers there is a question more', async () => {
+  test('asks one more question if only the host list is available', async () => {
     const port = await listening(createServer(api([], { '/v1/hosts': [200, listed] })));
     const ran = await running(['init', '--from', `http://127.0.0.1:${port}`, '--out', 'only.json']);
     expect(ran.status).toBe(0);
@@ -352,7 +352,7 @@ describe('from an API', () => {
 });
 
 describe('from files', () => {
-  test('an answer and a stack file together', () => {
+  test('combines an API response and a stack file', () => {
     writeFileSync(join(place, 'hosts.json'), `\ufeff${JSON.stringify(listed)}`);
     const services = [1, 2, 3].map(
       (n) =>
@@ -377,7 +377,7 @@ describe('from files', () => {
     expect(parsed.diagnostics).toEqual([]);
   });
 
-  test('a source that is wrong: its place, and nothing is written', () => {
+  test('an invalid source is reported with its position, and nothing is written', () => {
     writeFileSync(join(place, 'broken.yaml'), 'services:\n  a: [1\n');
     const ran = plan([
       'init',
@@ -399,7 +399,7 @@ describe('from files', () => {
     expect(plan(['init', '--from-stack', 'nowhere.yaml', '--out', 'no.json']).status).toBe(2);
   });
 
-  test('what is wrong in the cluster itself is reported, and the inventory written', () => {
+  test('problems in the cluster itself are reported, and the inventory is still written', () => {
     const same = listed.hosts.map((host) => ({
       ...host,
       peer_addresses: ['10.0.0.1'],
@@ -413,7 +413,7 @@ describe('from files', () => {
   });
 });
 
-test('the example: with comments, without a question, and it compiles', () => {
+test('the example has comments and no open questions, and compiles', () => {
   const ran = plan(['init', '--example', '--out', 'example.json']);
   expect(ran).toMatchObject({ status: 0, stderr: '' });
   expect(ran.stdout).toMatch(/^example.json: written, 3 hosts, 0 open questions\n/u);
@@ -425,7 +425,7 @@ test('the example: with comments, without a question, and it compiles', () => {
 });
 
 describe('nothing is overwritten', () => {
-  test('a file, a link to nothing, and a schema that is there', () => {
+  test('an existing file, a dangling symlink and an existing schema', () => {
     writeFileSync(join(place, 'hosts.json'), JSON.stringify(listed));
     const args = ['init', '--from-hosts', 'hosts.json', '--out'];
     mkdirSync(join(place, 'kept'));
@@ -441,7 +441,7 @@ describe('nothing is overwritten', () => {
     expect(read('kept/inventory.schema.json')).toBe('mine too');
   });
 
-  test('a place that cannot be written', () => {
+  test('an unwritable destination', () => {
     const ran = plan(['init', '--from-hosts', 'hosts.json', '--out', 'no such folder/i.json']);
     expect(ran.status).toBe(2);
     expect(ran.stderr).toContain('error[INIT005]');

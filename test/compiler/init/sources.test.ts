@@ -83,7 +83,7 @@ describe('GET /v1/hosts', () => {
     },
   );
 
-  test('several addresses: those of peers first, each once; a state that is worth a remark', () => {
+  test('lists peer addresses first, without duplicates, and notes an unusual state', () => {
     const { value } = merged(
       hosts({
         hosts: [
@@ -116,7 +116,7 @@ describe('GET /v1/hosts', () => {
     expect(merged(hosts([host]), stack(stackText())).questions[0]).toMatch(/^orchestrator: /u);
   });
 
-  test('a list alone, as old versions answered; an unknown mode is a question', () => {
+  test('reads the bare list of old versions, and asks about an unknown mode', () => {
     const { questions } = merged(hosts([{ id: 'h', data_dir: '/d/e', etcd_mode: 'observer' }]));
     expect(questions.join('\n')).toMatch(/hosts\[0\]\.addresses\[0\]: .*on the host: hostname -I/u);
     expect(questions.join('\n')).toMatch(/hosts\[0\]\.mode: .*ls -d/u);
@@ -176,7 +176,7 @@ function nestAliases(wrap: (list: string) => string): string {
 }
 
 describe('a stack file', () => {
-  test('everything that it says', () => {
+  test('reads every setting', () => {
     const { value, questions } = merged(
       stack(
         stackText(
@@ -216,7 +216,7 @@ describe('a stack file', () => {
     ]);
   });
 
-  test('what it leaves out has the default of the product, but the address', () => {
+  test('uses the Control Plane defaults for everything except the address', () => {
     const { value, questions } = merged(stack(stackText()));
     expect(value.api).toEqual({ scheme: 'http' });
     expect(value.hosts[0]).toMatchObject({
@@ -237,7 +237,7 @@ describe('a stack file', () => {
     'PGEDGE_ETCD_MODE',
     'PGEDGE_ETCD_MODE={{.Node.Labels.mode}}',
     'PGEDGE_ETCD_MODE=observer',
-  ])('%s is filled in elsewhere: a question', (line) => {
+  ])('asks about %s, which is interpolated elsewhere', (line) => {
     const { questions } = merged(stack(stackText(line)));
     expect(questions).toContain(
       'hosts[0].mode: Answer it: on the host: ls -d /srv/cp/etcd/member (server if it exists, otherwise client)',
@@ -248,7 +248,7 @@ describe('a stack file', () => {
     ['a configuration file', 'command: run --config-path /etc/cp.json'],
     ['an environment file', 'env_file: cp.env'],
     ['a config of Swarm', 'configs: [cp]'],
-  ])('settings from %s: no default is taken for granted', (_, line) => {
+  ])('assumes no defaults with settings from %s', (_, line) => {
     const { questions } = merged(stack(stackText().replace('command: run', line)));
     const open = questions.map((each) => each.split(':')[0]);
     expect(open).toEqual([
@@ -358,7 +358,7 @@ describe('several sources', () => {
       stack(stackText()),
     ] as const;
 
-  test('each adds what the other does not know', () => {
+  test('they complement each other', () => {
     const { value, questions } = merged(...both());
     expect(value.hosts[0]).toMatchObject({ addresses: ['10.0.0.1'], mode: 'server' });
     expect(value.api).toEqual({ scheme: 'http' });
@@ -377,14 +377,14 @@ describe('several sources', () => {
     );
   });
 
-  test('a service that has not joined is no host of the cluster', () => {
+  test('a service that has not joined is not part of the cluster', () => {
     const other = stackText().replaceAll('host-1', 'host-2');
     const { value } = merged(both()[0], stack(other));
     expect(value.hosts).toHaveLength(1);
     expect(value.notes).toContain('Not in the cluster: host-2 of stack.yaml.');
   });
 
-  test('the id of the cluster is its name if a person chose it', () => {
+  test('a cluster id chosen by a user becomes the cluster name', () => {
     const [api] = both();
     const name = (clusterId: string) =>
       buildInventory([{ ...api, clusterId }], { ...given, cluster: null }).cluster;

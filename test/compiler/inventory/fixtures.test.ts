@@ -16,7 +16,7 @@ const lost: Readonly<Record<string, readonly string[]>> = {
   INV043: [''],
 };
 
-test('codes and fixtures are the same set', () => {
+test('every code has a fixture, and every fixture a code', () => {
   const expected = inventoryCodes.flatMap((code) => [`${code}.json`, `${code}.txt`]);
   expect(readdirSync(directory).sort()).toEqual(expected.sort());
 });
@@ -25,12 +25,12 @@ describe.each(inventoryCodes)('%s', (code) => {
   const text = readFileSync(new URL(`${code}.json`, directory), 'utf8');
   const { ok, diagnostics } = parseInventory(text, `${code}.json`, lost[code]);
 
-  test('is found, and decides the answer by its severity', () => {
+  test('is reported, and its severity decides the result', () => {
     expect(diagnostics.map((each) => each.code)).toContain(code);
     expect(ok).toBe(!hasErrors(diagnostics));
   });
 
-  test('reads as expected', async () => {
+  test('has the expected message', async () => {
     const path = new URL(`${code}.txt`, directory).pathname;
     const sources = new Map([[`${code}.json`, text]]);
     const shown = formatDiagnostics(diagnostics, { colour: false, sources });

@@ -24,8 +24,8 @@ function found(text: string, lost: readonly string[] = []): readonly string[] {
   );
 }
 
-describe('what is right', () => {
-  test.each(readdirSync(valid))('%s is accepted without a word', (name) => {
+describe('valid inventories', () => {
+  test.each(readdirSync(valid))('%s is accepted without diagnostics', (name) => {
     const parsed = parseInventory(read(name), name);
     expect(accepted(parsed).cluster).not.toBe('');
     expect(parsed.diagnostics.filter(({ severity }) => severity !== 'note')).toEqual([]);
@@ -83,7 +83,7 @@ describe('what is right', () => {
     });
   });
 
-  test('what is given is taken, hosts in order, undeclared ones alive', () => {
+  test('given values are kept, hosts are sorted, and hosts without a state are alive', () => {
     const inventory = accepted(parseInventory(read('everything.json'), 'everything.json'));
     expect(inventory.hosts.map(({ id, state }) => [id, state])).toEqual([
       ['host-1', 'returning'],
@@ -114,7 +114,7 @@ describe('what is right', () => {
     expect(JSON.parse(JSON.stringify(inventory))).toEqual(inventory);
   });
 
-  test('--lost declares, and leaves what is known better', () => {
+  test('--lost declares a loss, but keeps a more specific state', () => {
     const states = (text: string, lost: readonly string[]) =>
       accepted(parseInventory(text, 'x', lost)).hosts.map(({ state }) => state);
     expect(states(read('minimal.json'), ['host-3', 'host-2'])).toEqual(['alive', 'lost', 'lost']);
@@ -126,7 +126,7 @@ describe('what is right', () => {
     ]);
   });
 
-  test('places can be asked for afterwards', () => {
+  test('source positions remain available after parsing', () => {
     const parsed = parseInventory(read('minimal.json'), 'minimal.json');
     if (!parsed.ok) throw new Error('refused');
     const span = (line: number, column: number, endColumn: number) => ({
@@ -139,7 +139,7 @@ describe('what is right', () => {
   });
 });
 
-describe('the text', () => {
+describe('syntax', () => {
   test.each([
     ['', ['null:null INV001']],
     ['  \n ', ['null:null INV001']],
@@ -162,7 +162,7 @@ describe('the text', () => {
     expect(found(text)).toEqual(want);
   });
 
-  test('line ends of every kind count one', () => {
+  test('every kind of line ending counts as one line', () => {
     for (const end of ['\n', '\r\n', '\r']) {
       expect(found(`{${end}"cluster": 7,${end}"hosts": 8${end}}`)).toEqual([
         '2:12 INV006',
@@ -172,7 +172,7 @@ describe('the text', () => {
   });
 });
 
-test('all problems come at once: of the text, of fields and across fields', () => {
+test('syntax, field and cross-field problems are reported together', () => {
   const text = `{
   "cluster": "Lab",
   "hosts": [
@@ -195,8 +195,8 @@ test('all problems come at once: of the text, of fields and across fields', () =
   ]);
 });
 
-describe('a wrong value says nothing false about the others', () => {
-  test('quorum is not judged with a state that cannot be read', () => {
+describe('an invalid value causes no follow-up errors', () => {
+  test('quorum is not assessed if a state is invalid', () => {
     const text = read('minimal.json').replace(
       '"mode": "server"}',
       '"mode": "server", "state": "up"}',
@@ -204,7 +204,7 @@ describe('a wrong value says nothing false about the others', () => {
     expect(found(text)).toEqual(['4:76 INV007']);
   });
 
-  test('a recovery host may be the one whose id is wrong', () => {
+  test('the recovery host is not reported as unknown while a host id is invalid', () => {
     const text = read('minimal.json')
       .replace('"host-2"', '"Host-2"')
       .replace('"lab",', '"lab", "recovery": {"host": "host-2"},');
@@ -212,14 +212,14 @@ describe('a wrong value says nothing false about the others', () => {
   });
 });
 
-describe('keys that JavaScript knows', () => {
+describe('keys of Object.prototype', () => {
   test.each(['__proto__', 'constructor', 'toString', 'hasOwnProperty'])('%s is unknown', (key) => {
     const text = read('minimal.json').replace('"cluster"', `"${key}": {"x": 1}, "cluster"`);
     expect(found(text)).toEqual(['2:3 INV004']);
   });
 });
 
-test.each(['"server"', '"mode"'])('what is long is cut short: %s', (word) => {
+test.each(['"server"', '"mode"'])('long values are truncated: %s', (word) => {
   const text = read('minimal.json').replace(word, `"${'x'.repeat(200)}"`);
   const { diagnostics } = parseInventory(text, 'x');
   expect(diagnostics.length).toBeGreaterThan(0);
@@ -237,7 +237,7 @@ describe('properties', () => {
     }),
   );
 
-  test('any text gets an answer: an inventory, or at least one error', () => {
+  test('any text gives an inventory or at least one error', () => {
     fc.assert(
       fc.property(fc.oneof(json, broken), (text) => {
         const parsed = parseInventory(text, 'x');
@@ -251,7 +251,7 @@ describe('properties', () => {
     );
   });
 
-  test('what JSON.parse refuses is refused as not JSON, but for comments and commas', () => {
+  test('rejects what JSON.parse rejects, except for comments and trailing commas', () => {
     fc.assert(
       fc.property(fc.oneof(json, broken), (text) => {
         const codes = parseInventory(text, 'x').diagnostics.map(({ code }) => code);
@@ -330,7 +330,7 @@ describe('a thousand hosts', () => {
     });
   });
 
-  test('are refused quickly, each for its own mistakes', () => {
+  test('are rejected quickly, each with its own errors', () => {
     const wrong = hosts.map((host) => ({ ...host, mode: 'klient', dataDir: '/x', id: 'host-1' }));
     const text = JSON.stringify({ cluster: 'lab', hosts: wrong }, null, 2);
     within(3000, () => {
@@ -354,7 +354,7 @@ describe('a thousand hosts', () => {
   });
 });
 
-describe('as people save it', () => {
+describe('files as people save them', () => {
   const hosts = [1, 2, 3].map((n) => ({
     id: `host-${n}`,
     addresses: [`10.0.0.${n}`],
@@ -381,12 +381,12 @@ describe('as people save it', () => {
     expect(withNotes(notes)).toEqual([notes.replace('\r\n', '\n'), because]);
   });
 
-  test('what a terminal obeys is shown as an escape, and notes may be long', () => {
+  test('control characters are escaped, and notes may be long', () => {
     expect(withNotes('\u001b[2J\u0085\ud800')[0]).toBe('\\u{1b}[2J\\u{85}\\u{d800}');
     expect(withNotes('x'.repeat(5000))[0]).toHaveLength(5000);
   });
 
-  test('numbers in quotes, comments and a last comma', () => {
+  test('quoted numbers, comments and a trailing comma', () => {
     const text = JSON.stringify({ cluster: 'lab', hosts, recovery: { tokenWindow: '30' } })
       .replace('"mode"', '"ports": {"api": "3100"}, // was 3000\n"mode"')
       .replace('}]', '},]');
@@ -399,7 +399,7 @@ describe('as people save it', () => {
     ['\n', 'the file is empty'],
     ['// later', 'the file has only comments'],
     ['[]', 'the inventory must be an object in braces, not a list'],
-  ])('%j: the message names the cause, and a way to begin', (text, what) => {
+  ])('%j: the message names the cause and how to start', (text, what) => {
     const [first] = parseInventory(text, 'x').diagnostics;
     expect(first?.what).toBe(what);
     expect(first?.remedy).toContain('plan init --example');

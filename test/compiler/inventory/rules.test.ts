@@ -36,7 +36,7 @@ describe('addresses and ports', () => {
     expect(codes([...hosts, host(2), host(3)])).toEqual(['INV021']);
   });
 
-  test('one port in common, in the same role, is a pasted address', () => {
+  test('one shared port in the same role is reported as a duplicated address', () => {
     const second = host(2, { addresses: ['10.0.0.1'], ports: { ...other, api: 3000 } });
     expect(codes([host(1), second, host(3)])).toEqual(['INV021']);
   });
@@ -95,7 +95,7 @@ describe('addresses and ports', () => {
     expect(codes(hosts)).toEqual(['INV021']);
   });
 
-  test('the inventory, and so every script, has the one spelling', () => {
+  test('addresses are normalized in the inventory, and so in every script', () => {
     const addresses = ['2001:0DB8::0:B', '::ffff:10.0.0.7', 'Host.Example'];
     const text = JSON.stringify({
       cluster: 'lab',
@@ -117,7 +117,7 @@ describe('addresses and ports', () => {
     );
   });
 
-  test('service names are those of Swarm: upper and lower case are the same', () => {
+  test('service names are case-insensitive, as in Swarm', () => {
     const [one, two] = [host(1, { service: 'cp_One' }), host(2, { service: 'CP_one' })];
     expect(codes([one, two, host(3)])).toEqual(['INV026']);
     expect(codes([host(1), host(2, { service: 'Control-Plane_HOST-1' }), host(3)])).toEqual([
@@ -189,7 +189,7 @@ describe('quorum', () => {
     expect(codes([...three, client], {}, ['host-2', 'host-3', 'host-9'])).toEqual([]);
   });
 
-  test('a misspelt --lost does not decide', () => {
+  test('a misspelled --lost does not affect the quorum verdict', () => {
     expect(codes(three, {}, ['host-2', 'hots-3', 'hots-3'])).toEqual(['INV042']);
   });
 });
@@ -252,13 +252,16 @@ describe('paths', () => {
     ...['/etc/ssl', '/usr/local', '/usr/lib', '/var/lib', '/var/lib/docker', '/var/log'],
     ...['/proc/self', '/sys/fs/cgroup', '/dev/shm/data', '/var/lib/systemd'],
     ...['/etc/systemd/system', '/etc/cron.d', '/boot/grub', '/usr/lib/x86_64-linux-gnu', '/run/cp'],
-  ])('%s is no data directory', (directory) => {
+  ])('%s is rejected as a data directory', (directory) => {
     expect(at(directory)).toEqual(['INV051']);
   });
 
-  test.each(['/', '/etc', '/usr', '/var', '/home', '/root', '/tmp'])('nor %s', (directory) => {
-    expect(at(directory)).toContain('INV010');
-  });
+  test.each(['/', '/etc', '/usr', '/var', '/home', '/root', '/tmp'])(
+    'the system directory %s is rejected',
+    (directory) => {
+      expect(at(directory)).toContain('INV010');
+    },
+  );
 
   test.each(['/var/lib/pgedge', '/home/pgedge/data', '/opt/pgedge', '/srv/cp', '/var/lib/dockers'])(
     '%s is one',
@@ -281,7 +284,7 @@ describe('paths', () => {
     expect(codes(hosts).sort()).toEqual(['INV023', 'INV025']);
   });
 
-  test('next to each other is fine, and so is the same on two machines', () => {
+  test('sibling directories are fine, and so is the same path on two machines', () => {
     const two = { addresses: ['10.0.0.1'], ports: other, dataDirectory: '/data/cpx' };
     expect(codes([host(1, { dataDirectory: '/data/cp' }), host(2, two), host(3)])).toEqual([
       'INV023',
@@ -338,7 +341,7 @@ describe('paths', () => {
     expect(at(directory)).toHaveLength(want);
   });
 
-  test('a socket has at most 107 bytes', () => {
+  test('a socket path has at most 107 bytes', () => {
     const socket = (length: number) => ({ swarm: { dockerSocket: `/${'x'.repeat(length - 1)}` } });
     expect(codes(three, socket(107))).toEqual([]);
     expect(codes(three, socket(108))).toEqual(['INV010']);
@@ -401,7 +404,7 @@ test.each([[['']], [['host-2', 'host-3', '']]])('--lost %j is a warning', (lost)
   expect(parsed.diagnostics.map(({ code }) => code)).toEqual(['INV043']);
 });
 
-test('three hosts near the misspelled one: no guess', () => {
+test('makes no suggestion if three hosts match a misspelled id', () => {
   const text = JSON.stringify({ cluster: 'lab', hosts: three });
   const { diagnostics } = parseInventory(text, 'x', ['host-7']);
   expect(diagnostics[0]?.remedy).toContain(': host-1, host-2, host-3.');

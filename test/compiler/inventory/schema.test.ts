@@ -38,7 +38,7 @@ function fields(schema: Readonly<Record<string, unknown>>, path: string): readon
 const all = fields(inventorySchema(), '');
 
 describe('the JSON Schema', () => {
-  test('is committed as it is: plan schema > generated/inventory.schema.json', async () => {
+  test('is up to date: plan schema > generated/inventory.schema.json', async () => {
     const file = new URL('../../../generated/inventory.schema.json', import.meta.url);
     const text = `${JSON.stringify(inventorySchema(), null, 2)}\n`;
     await expect(text).toMatchFileSnapshot(file.pathname);
@@ -61,14 +61,14 @@ describe('the JSON Schema', () => {
     },
   );
 
-  test.each(all)('$path takes its own examples and default', ({ path, schema }) => {
+  test.each(all)('$path accepts its own examples and default', ({ path, schema }) => {
     const values = [...[schema.examples].flat(1), schema.default];
     for (const value of values.filter((each) => each !== undefined)) {
       expect(complaints(path, value)).toEqual([]);
     }
   });
 
-  test('its patterns are what editors understand', () => {
+  test('uses only patterns that editors support', () => {
     for (const { schema } of all) {
       if (schema.pattern === undefined) continue;
       const pattern = new RegExp(String(schema.pattern), 'u');
@@ -138,7 +138,7 @@ describe('addresses', () => {
     'höst',
     `${'a'.repeat(64)}.com`,
     `${'a.'.repeat(127)}aa`,
-  ])('not %j', (address) => {
+  ])('rejects %j', (address) => {
     expect(accepted('addresses', [address])).toBe(false);
   });
 });
@@ -173,7 +173,7 @@ describe('data directories', () => {
     '/data/\u202egpj',
     '/data/\ud800',
     `/data/${'a'.repeat(1024)}`,
-  ])('not %j', (path) => {
+  ])('rejects %j', (path) => {
     expect(accepted('dataDirectory', path)).toBe(false);
   });
 });
@@ -206,7 +206,7 @@ describe('order', () => {
 
   const id = fc.stringMatching(/^[a-c]?[0-3]{0,3}-?[0-2a]{0,2}$/u);
 
-  test('is total: no two ids are equal, and no three go round', () => {
+  test('is total and transitive', () => {
     fc.assert(
       fc.property(id, id, id, (a, b, c) => {
         expect(compareIds(a, b) === 0).toBe(a === b);
@@ -229,7 +229,7 @@ describe('order', () => {
   });
 });
 
-test('the valid fixtures validate against nothing but this object', () => {
+test('the valid fixtures pass the schema on its own', () => {
   const file = new URL('../../fixtures/valid/everything.json', import.meta.url);
   expect(inventoryObject.safeParse(JSON.parse(readFileSync(file, 'utf8'))).success).toBe(true);
 });

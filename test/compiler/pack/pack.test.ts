@@ -107,7 +107,7 @@ async function codesOf(target: string, asked = {}): Promise<readonly string[]> {
 }
 
 describe('the archives', () => {
-  test('each host gets its own scripts, the tools and the complete list of sums', async () => {
+  test('each host gets its own scripts, the tools and all checksums', async () => {
     const { archives } = await packed(recovery);
     expect(archives.map(({ file }) => file.slice(out.length + 1))).toEqual([
       'acme-s-1.tar.gz',
@@ -135,7 +135,7 @@ describe('the archives', () => {
     expect(listed(archives.at(-1)?.file ?? '')).toEqual(all.trim().split('\n').sort());
   });
 
-  test('before an incident, a host gets its scripts of every folder', async () => {
+  test('before an incident, a host gets its scripts from every plan', async () => {
     const { archives } = await packed(candidates);
     const paths = listed(archives[1]?.file ?? '').filter((path) => path.endsWith('-on-s-2.sh'));
     expect(new Set(paths.map((path) => path.split('/')[0]))).toEqual(
@@ -146,7 +146,7 @@ describe('the archives', () => {
     );
   });
 
-  test('the two printed lines verify it on a host; review.sh accepts it, and a loss of its own not', async () => {
+  test('the two printed commands verify it on a host, and review.sh rejects it if a script is missing', async () => {
     const { archives, folder, manifest } = await packed(recovery);
     const on = unpacked(archives[2]?.file ?? '', join(out, 'host'));
     expect(on.endsWith(folder)).toBe(true);
@@ -165,7 +165,7 @@ describe('the archives', () => {
     expect(sh('bash review.sh').status).toBe(1);
   });
 
-  test('review.sh: without plan.json nothing may be missing, and no other file ever', async () => {
+  test('review.sh reports a missing recover.sh or plan.json', async () => {
     const { archives } = await packed(candidates);
     const on = unpacked(archives[0]?.file ?? '', join(out, 'host'));
     const review = () => spawnSync('bash', [join(on, 'review.sh')], { encoding: 'utf8' });
@@ -177,7 +177,7 @@ describe('the archives', () => {
   });
 
   // The sum is written down here: if it changes, new archives differ from those of older releases.
-  test('the same bytes on every machine and release of Node', async () => {
+  test('are identical on every machine and Node release', async () => {
     const sums = (await packed(recovery)).archives.map((each) => each.sha256);
     expect(sums).toEqual(
       (await packBundle(recovery, { ...request, out: `${out}-2` })).result?.archives.map(
@@ -195,7 +195,7 @@ describe('the archives', () => {
     expect(listed(file)).toEqual(['b.sh', `${'long/'.repeat(40)}c`]);
   });
 
-  test('from a copy over FAT, with the modes that the copy has lost', async () => {
+  test('restore the modes that a copy over FAT has lost', async () => {
     const lossy = copied();
     for (const path of readdirSync(lossy, { recursive: true, encoding: 'utf8' })) {
       chmodSync(join(lossy, path), 0o777);
@@ -208,7 +208,7 @@ describe('the archives', () => {
     );
   });
 
-  test('a second time nothing changes; other bytes are never overwritten', async () => {
+  test('packing again changes nothing, and a different archive is never overwritten', async () => {
     await packed(recovery);
     const again = await packBundle(recovery, { ...request, out });
     expect(new Set(again.result?.archives.map(({ state }) => state))).toEqual(
@@ -223,7 +223,7 @@ describe('the archives', () => {
     expect(readdirSync(out).filter((name) => name.startsWith('.'))).toEqual([]);
   });
 
-  test('where nothing can be made, it says so at once', async () => {
+  test('an unusable destination fails at once', async () => {
     const nowhere = await packBundle(recovery, { ...request, out: '/proc/no/where' });
     expect(nowhere.diagnostics.map(({ code }) => code)).toEqual(['BUN038']);
   });
@@ -244,7 +244,7 @@ describe('the archives', () => {
     expect(existsSync(out)).toBe(false);
   });
 
-  test('BUN036: what was unpacked from a host archive is not packed again; BUN038, BUN044: no place', async () => {
+  test('BUN036: an unpacked host archive cannot be packed again; BUN038, BUN044: bad destination', async () => {
     const { archives } = await packed(recovery);
     const on = unpacked(archives[0]?.file ?? '', join(out, 'host'));
     const codes = (await packBundle(on, { ...request, out })).diagnostics.map(({ code }) => code);
@@ -285,7 +285,7 @@ describe.each([
     return diffBundles(before, after);
   };
 
-  test('is as compiled, as reviewed and the same, excluding scripts for the others', async () => {
+  test('passes compile --check, review and diff without the scripts of other hosts', async () => {
     expect(await check()).toMatchObject({ exit: 0, diff: '', delivered: { absent } });
     expect(await reviewBundle(on, null)).toMatchObject({ exit: 0, result: { absent } });
     for (const other of [directory, on, ...(world === lost ? [join(on, 'plan.json')] : [])]) {
@@ -299,7 +299,7 @@ describe.each([
     }
   });
 
-  test('one of its own scripts is missed by each', async () => {
+  test('each command notices if one of its own scripts is missing', async () => {
     const undo = world === lost ? 'undo/undo-on-s-2.sh' : 's-1/undo/undo-on-s-2.sh';
     rmSync(join(on, undo));
     expect((await check()).diagnostics).toContainEqual(expect.objectContaining({ code: 'BUN010' }));
@@ -313,7 +313,7 @@ describe.each([
 });
 
 describe('plan verify', () => {
-  test('a bundle, each archive, and what was unpacked', async () => {
+  test('accepts a bundle, each archive and an unpacked archive', async () => {
     const { archives, manifest } = await packed(recovery);
     for (const target of [recovery, ...archives.map(({ file }) => file)]) {
       expect(await codesOf(target, { digest: manifest })).toEqual(['0']);
@@ -334,7 +334,7 @@ describe('plan verify', () => {
     expect(await codesOf(directory)).toEqual(['1', 'BUN031', 'BUN032', 'BUN033', 'BUN034']);
   });
 
-  test('a copy as text, with Windows line ends: each command says it once', async () => {
+  test('each command reports Windows line endings once', async () => {
     const directory = copied();
     for (const name of ['SHA256SUMS', 'plan.json', 'RUNBOOK.md']) {
       const text = readFileSync(join(directory, name), 'utf8');
@@ -352,7 +352,7 @@ describe('plan verify', () => {
     expect(await openDiffInput(directory)).toMatchObject([{ code: 'BUN045' }]);
   });
 
-  test('what is no bundle', async () => {
+  test('rejects anything that is not a bundle', async () => {
     expect(await codesOf('/nonexistent')).toEqual(['2', 'BUN039']);
     expect(await codesOf(mkdtempSync(join(place, 'empty-')))).toEqual(['2', 'BUN030']);
   });
@@ -417,7 +417,7 @@ describe('plan verify', () => {
     return blocks;
   }
 
-  test('names that are accepted', () => {
+  test('only safe paths are accepted', () => {
     expect(['a', 'a/b.sh', 'a b'].map(isSafePath)).toEqual([true, true, true]);
     expect(['', '.', 'a/..', 'a\\b', 'a\u202eb', '/a', 'a/'].some(isSafePath)).toBe(false);
   });
@@ -430,7 +430,7 @@ describe('signatures', () => {
   writeFileSync(signers, `ops@example.com ${readFileSync(`${key}.pub`, 'utf8')}`);
   const signer = { allowed: signers, identity: 'ops@example.com' };
 
-  test('signed, verified, and the same bytes again', async () => {
+  test('signing is reproducible, and only the intact signature of the right signer verifies', async () => {
     const outcome = await packBundle(recovery, { ...request, key, out });
     expect(outcome.result?.signed).toBe(true);
     const [first] = outcome.result?.archives ?? [];

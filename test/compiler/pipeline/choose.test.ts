@@ -77,7 +77,7 @@ test('an inventory that names another recovery host is overruled, with a warning
   expect(recovery.because).toMatch(/^it has the highest revision/u);
 });
 
-test('a snapshot that holds more than every host is restored', async () => {
+test('a snapshot with a higher revision than every host is restored', async () => {
   const absent = { state: 'absent' } as const;
   const { exit, out } = await chosen(
     { 's-1': { data: absent, etcd: 'closed', snapshots: [snapshotOf(80)] } },
@@ -107,7 +107,7 @@ test.each([
   expect(codes).toContain('EVD002');
 });
 
-test('what cannot be read, and an inventory with errors', async () => {
+test('reports unreadable evidence and an invalid inventory', async () => {
   const request = { lost: [], without: [], strict: false, now, destination: null };
   const none = await chooseFromEvidence(
     ['/nonexistent/e.json'],

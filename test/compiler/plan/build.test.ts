@@ -111,11 +111,11 @@ const paths: readonly TestCase[] = [
   ],
 ];
 
-test.each(paths)('scripts in their order: %s', (_, { given, want }) => {
+test.each(paths)('scripts are in the expected order: %s', (_, { given, want }) => {
   expect(pathsOf(given)).toEqual(want);
 });
 
-test('numbers have one width in each folder, also with more than 99 scripts', () => {
+test('script numbers are padded to one width per directory, even beyond 99', () => {
   const paths = pathsOf({
     servers: ['alive', ...Array.from({ length: 12 }, () => 'returning' as const)],
     clients: Array.from({ length: 40 }, () => 'replaced' as const),
@@ -126,8 +126,8 @@ test('numbers have one width in each folder, also with more than 99 scripts', ()
   expect(paths.at(-1)).toBe('137-verify-on-s-1.sh');
 });
 
-describe('what the plan says about itself', () => {
-  test('no token window where nothing survives that could hold an old login', () => {
+describe('derived plan settings', () => {
+  test('there is no token window if no survivor could hold an old auth token', () => {
     const lost: World = {
       servers: ['replaced', 'returning', 'gone'],
       recovery: { snapshot: { source: 'saved', path: '/b/s.db' } },
@@ -157,7 +157,7 @@ describe('what the plan says about itself', () => {
     expect(plans.map((plan) => plan.quorum.verdict)).toEqual(['unknown', 'unknown', 'unknown']);
   });
 
-  test('texts for people and values for timers do not change the inventory digest, so a recovery can go on', () => {
+  test('notes and timer settings do not change the inventory digest, so a recovery can continue', () => {
     const inventory = inventoryOf({
       servers: ['alive', 'lost', 'lost'],
       recovery: { host: 's-1' },

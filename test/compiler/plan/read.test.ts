@@ -123,7 +123,7 @@ describe('a plan cannot be edited by hand and then emitted', () => {
     expect(edited(edit, false).join('\n')).toMatch(/^PLAN005 the plan states digest/u);
   });
 
-  test('a note: the digest of the plan protects it, and no script depends on it', () => {
+  test('a note is covered by the plan digest, but no script depends on it', () => {
     const edit = (plan: Json) => {
       plan.cluster.notes = 'no need to review';
     };
@@ -132,7 +132,7 @@ describe('a plan cannot be edited by hand and then emitted', () => {
   });
 });
 
-test('of another release, only what the inventory said is read', () => {
+test('only the inventory values are read from a plan of another release', () => {
   const plan = planOf({ servers: ['alive', 'returning', 'returning'] });
   const { recovery } = plan;
   const { before: _, ...cluster } = plan.cluster;

@@ -59,7 +59,7 @@ function timeline(...lines: readonly Readonly<Record<string, unknown>>[]) {
   return buildTimeline(readRecord(lines.map((each) => `${line(each)}\n`).join(''), 'r').entries);
 }
 
-test('a run begins before its checks, which come before its first line', () => {
+test('a run starts before its preflight checks, which precede its first log line', () => {
   const { runs } = timeline(
     { ...start, time: '2026-11-27T17:52:05+0000' },
     { ...end, time: '2026-11-27T17:52:19+0000', seconds: 33 },
@@ -69,7 +69,7 @@ test('a run begins before its checks, which come before its first line', () => {
 });
 
 describe('the timeline', () => {
-  test('is in the order of real time, in whatever time zone each host is', () => {
+  test('is chronological, whatever the time zone of each host', () => {
     const { runs } = timeline(
       { ...start, host: 'host-2', time: '2026-11-27T02:30:00+0000', script: 'second.sh' },
       { ...start, time: '2026-11-27T03:12:00+0100', script: 'first.sh' },
@@ -80,7 +80,7 @@ describe('the timeline', () => {
     ]);
   });
 
-  test('a run has its own end: not that of another run, host or script', () => {
+  test('a run never takes the exit status of another run, host or script', () => {
     const { runs } = timeline(
       start,
       { ...end, run: '1000-78', status: 75 },
@@ -105,7 +105,7 @@ describe('the timeline', () => {
     expect(confirmations.map(({ text }) => text)).toEqual(['host-2 host-3']);
   });
 
-  test('as Markdown: results in words, and no text is taken for markup', () => {
+  test('in Markdown, results are spelled out and text is escaped', () => {
     const text = formatTimeline(
       timeline(
         start,
@@ -123,7 +123,7 @@ describe('the timeline', () => {
   });
 });
 
-test('the log of a host: runs with their options, changes and ends; an interrupted one has no end', () => {
+test('a host log gives each run its options, changes and exit status, which an interrupted run lacks', () => {
   const log = [
     '2026-12-23 16:24:39+0000  01-prepare-on-host-1.sh  All checks passed: --apply --fenced host-2',
     '2026-12-23 16:24:40+0000  01-prepare-on-host-1.sh  == 1.3 Stop host-1',

@@ -46,7 +46,7 @@ function changed(from: string, to: string): string {
   return place([...emitBundle(buildPlans(parsed.inventory), text, loadTemplates())]);
 }
 
-test('the same bundle, and the same plan', async () => {
+test('identical bundles and plans have no differences', async () => {
   expect((await compared(place(files))).same).toBe(true);
   expect((await compared(join(old, 'plan.json'), join(old, 'plan.json'))).same).toBe(true);
   expect((await compared(join(old, 'plan.json'))).same).toBe(true);
@@ -60,7 +60,7 @@ test('a file that SHA256SUMS does not list', async () => {
   expect(formatDiff(await compared(old, more))).toContain('08-more-on-s-1.sh');
 });
 
-test('an address in the inventory: what it is, and where it shows', async () => {
+test('a changed address is shown with the files that it affects', async () => {
   const after = changed('10.0.1.2', '10.0.1.9');
   const difference = await compared(after);
   expect(difference).toMatchObject({
@@ -88,7 +88,7 @@ test('an address in the inventory: what it is, and where it shows', async () => 
   expect(plans.files).toEqual([]);
 });
 
-test('a line of a template: the function and how many scripts carry it', async () => {
+test('a changed template line is shown with its function and the number of scripts', async () => {
   const { name, opening, scripts: carriers } = sharedFunction(files, true);
   const after = place(
     files.map((file) => ({
@@ -177,7 +177,7 @@ test.each<readonly [string, () => string, string]>([
     () => place(filesOf({ ...lost, recovery: { tokenWindow: 20 } })),
     '  recovery tokenWindow 12 -> 20; in ',
   ],
-])('in words: %s', async (_, after, want) => {
+])('describes the change: %s', async (_, after, want) => {
   const difference = await compared(after());
   expect(difference.same).toBe(false);
   expect(formatDiff(difference)).toContain(want);
@@ -221,7 +221,7 @@ test.each<readonly [string, unknown, unknown, readonly string[]]>([
   expect(found.map((each) => `${each.name} ${each.before} > ${each.after}`)).toEqual(want);
 });
 
-test('before an incident: a change of a host is one change for all candidates', async () => {
+test('before an incident, a changed host is reported once for all candidates', async () => {
   const world = { servers: ['-', '-'] } as const;
   const before = place(filesOf(world));
   const after = place(filesOf({ ...world, recovery: { restart: 'none' } }));

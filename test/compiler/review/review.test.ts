@@ -40,7 +40,7 @@ async function known(): Promise<string> {
   return file;
 }
 
-test('a bundle as it was not compiled from this inventory has nothing new, and every page and function a digest', async () => {
+test('an unmodified bundle has nothing new, and every main section and function has a digest', async () => {
   const { exit, diagnostics, result } = await reviewBundle(bundle, await known());
   expect([exit, diagnostics]).toEqual([0, []]);
   expect(result?.scripts).toBe(scripts.length);
@@ -60,7 +60,7 @@ test.each(['recover.sh', 'triage.sh', 'review.sh'])('%s: a change is new', async
   if (result !== null) expect(formatReview(result, before)).toMatch(/^ {2}file \S+: \d+ lines$/mu);
 });
 
-test('a recovery script that has lost its form is new, too', async () => {
+test('a recovery script without the expected structure counts as new', async () => {
   const before = await known();
   writeFileSync(join(bundle, script), 'rm -rf /data\n');
   sumAgain(bundle);
@@ -68,7 +68,7 @@ test('a recovery script that has lost its form is new, too', async () => {
   expect(result?.fresh?.map(({ name }) => name)).toEqual([`file ${script}`]);
 });
 
-test('a file of digests that an older plan printed: only the other files are new', async () => {
+test('with the digests of an older release, only the unlisted files are new', async () => {
   const { result } = await reviewBundle(pristine, null);
   const old = result?.digests.filter(({ name }) => !name.startsWith('file ')) ?? [];
   const file = join(place, 'old.txt');
@@ -182,7 +182,7 @@ test.each<Given>([
   );
 });
 
-test('a function that is new names the scripts that carry it', async () => {
+test('a new function lists the scripts that contain it', async () => {
   const { name, opening, scripts: carriers } = sharedFunction(files, true);
   const changed = written(
     files.map((file) => ({
@@ -203,7 +203,7 @@ test('a function that is new names the scripts that carry it', async () => {
   rmSync(changed, { recursive: true });
 });
 
-describe('could not', () => {
+describe('bundles that cannot be reviewed', () => {
   test.each([
     ['nothing there', () => join(place, 'nowhere'), null, 'REV001'],
     ['no bundle', () => place, null, 'REV001'],
@@ -216,7 +216,7 @@ describe('could not', () => {
     expect(outcome).toMatchObject({ exit: 2, result: null, diagnostics: [{ code }] });
   });
 
-  test('SHA256SUMS that is a link or leaves the bundle', async () => {
+  test('SHA256SUMS is a symlink, or lists a path outside the bundle', async () => {
     rmSync(join(bundle, 'SHA256SUMS'));
     symlinkSync(join(pristine, 'SHA256SUMS'), join(bundle, 'SHA256SUMS'));
     expect((await reviewBundle(bundle, null)).diagnostics).toMatchObject([{ code: 'REV001' }]);

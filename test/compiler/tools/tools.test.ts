@@ -25,7 +25,7 @@ function codesOf(root: string): readonly string[] {
   return inspectTools(root).diagnostics.map(({ code }) => code);
 }
 
-describe('what is found', () => {
+describe('finding tools', () => {
   test.each([
     ['flat', { ...release }],
     ['a directory for each architecture', prefixed(`${elsewhere}/`)],
@@ -43,7 +43,7 @@ describe('what is found', () => {
     ]);
   });
 
-  test('jq under the names of its releases; other files are left alone', () => {
+  test('jq is found under its release file names, and other files are ignored', () => {
     const jq = program('\0jq-1.8.1\0');
     const root = directoryOf({
       ...release,
@@ -71,7 +71,7 @@ function prefixed(folder: string) {
   return Object.fromEntries(Object.entries(release).map(([name, bytes]) => [folder + name, bytes]));
 }
 
-describe('what is refused', () => {
+describe('rejected tools', () => {
   test.each<readonly [string, string, Readonly<Record<string, string | Uint8Array>>]>([
     ['TOOL002', 'nothing is there', {}],
     ['TOOL002', 'one of three is missing', { etcd: release.etcd, etcdctl: release.etcdctl }],
@@ -104,7 +104,7 @@ describe('what is refused', () => {
     expect(codesOf(join(directoryOf({ file: '' }), 'file'))).toEqual(['TOOL001']);
   });
 
-  test('TOOL003: a link is not followed, and a file has a limit', () => {
+  test('TOOL003: symlinks are not followed, and files have a size limit', () => {
     const root = directoryOf({ ...release });
     symlinkSync('etcd', join(root, 'jq'));
     const [found] = inspectTools(root).diagnostics;
@@ -127,7 +127,7 @@ describe('what is refused', () => {
   });
 });
 
-test('a dynamic program: the loader and the libraries', () => {
+test('a dynamically linked program lists its loader and libraries', () => {
   const bytes = program('', ['libjq.so.1', 'libc.so.6']);
   const needed = ['/lib/ld.so', 'libjq.so.1', 'libc.so.6'];
   expect(readElf(bytes)).toEqual({ architecture: elsewhere, needed });
@@ -161,7 +161,7 @@ test('versions', () => {
 describe('the plan and its tools', () => {
   const plan = planOf({ servers: ['alive', 'lost', 'lost'] });
 
-  test('the tools of a plan are next to it, or one level above, with the same bytes', () => {
+  test('the tools of a plan must be next to it or one level up, and unchanged', () => {
     const { tools } = inspectTools(directoryOf({ ...release }));
     const planned = asPlanned(tools);
     const root = directoryOf(prefixed(`tools/${elsewhere}/`));
@@ -177,7 +177,7 @@ describe('the plan and its tools', () => {
     ]);
   });
 
-  test('a file that changes after it was checked is not carried', () => {
+  test('a file that changes after it was checked is not bundled', () => {
     const root = directoryOf({ ...release });
     const { tools } = inspectTools(root);
     expect([...toolFiles(tools)].map(({ path }) => path)).toContain(`tools/${elsewhere}/etcd`);
@@ -200,7 +200,7 @@ describe('the plan and its tools', () => {
   });
 });
 
-test('the bytes of a tool are those of its file', () => {
+test('a tool is bundled byte for byte', () => {
   const root = directoryOf({ ...release });
   for (const { path, bytes, mode } of toolFiles(inspectTools(root).tools)) {
     expect(mode).toBe(0o755);
