@@ -45,6 +45,11 @@ readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+readonly -A API_URL_OF=(
+  ['host-1']='http://192.168.104.1:3000'
+  ['host-2']='http://192.168.104.2:3000'
+  ['host-3']='http://192.168.104.3:3000'
+)
 readonly -A DATA_DIR_OF=(
   ['host-1']='/data/pgedge/control-plane'
   ['host-2']='/data/pgedge/control-plane'
@@ -72,6 +77,7 @@ readonly -A OPTION_SYNTAX=(
   ['--release']='DB,DB'
   ['--connect-as']='USER'
 )
+readonly JOIN_COMMAND='bash recover.sh'
 readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   '01-prepare-on-host-1.sh prepare host-1 host-1 always --fenced --from --identity'
   '02-restore-on-host-1.sh restore host-1 host-1 always'
@@ -151,6 +157,7 @@ is_needed() {
       ;;
     *) # joining as a new host
       if is_gone "${subject}"; then return 1; fi
+      if [[ "${role}" == 'join' && "${subject}" != "${HOST}" ]] && is_back "${subject}"; then return 1; fi
       if [[ "${when}" == 'always' ]] || is_listed "${subject}" "${OPTIONS[--join]:-}"; then return 0; fi
       [[ "${subject}" == "${HOST}" ]] && is_removed "${HOST}"
       ;;
@@ -191,6 +198,12 @@ is_cluster_up() {
 is_removed() {
   local host="$1"
   is_cluster_up && ! is_registered "${host}"
+}
+
+# Reads the host entries again, because this run may have removed the host.
+is_back() {
+  local host="$1"
+  is_cluster_up && HOST_ENTRIES=$(get_host_entries) && has_joined "${host}" "${API_URL_OF["${host}"]}"
 }
 
 # Succeeds if the cluster has an entry for this host, but this machine does not have the credentials for it.
@@ -257,9 +270,10 @@ hand_over() {
   local row="$1"
   local script role host subject command='bash recover.sh' gone="${OPTIONS[--gone]:+${OPTIONS[--gone]},}"
   read -r script role host subject _ <<<"${row}"
+  if is_one_of "${role}" join client-clear; then command="${JOIN_COMMAND}"; fi
   if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then
     info "${DATA_DIR_OF["${HOST}"]} holds no credentials. If its disk is only unmounted, mount it and run recover.sh again."
-    info "If this is a new machine, remove the old ${HOST} as follows, then run recover.sh here again."
+    info "If this is a new machine, remove the old ${HOST} as follows, and then come back here."
     command+=" --gone ${HOST}"
   elif [[ "${role}" == 'client-join' ]]; then
     command+=" --join ${subject}"
@@ -273,7 +287,7 @@ hand_over() {
 finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
   if [[ -n "${OPTIONS[--gone]:-}" && "${FINISHED[*]}" == *-remove-* ]]; then
-    info "If a new machine replaces ${OPTIONS[--gone]//,/ or }, run bash recover.sh on it now."
+    info "If a new machine replaces ${OPTIONS[--gone]//,/ or }, run ${JOIN_COMMAND} on it now."
   fi
   info "${text}"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then
@@ -319,6 +333,12 @@ is_registered() {
   is_listed "${host}" "${REGISTERED_HOSTS}"
 }
 
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
 # Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
 start_in_bundle() {
   parse_options "$@"
@@ -330,6 +350,16 @@ start_in_bundle() {
   use_bundled_tools
   require_commands jq curl ip
   find_host
+}
+
+# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
+has_joined() {
+  local host="$1" api_url="$2"
+  local state api_state
+  state=$(get_host_field "${host}" .status.state)
+  if [[ "${state}" != 'healthy' ]]; then return 1; fi
+  api_state=$(probe_api "${api_url}")
+  [[ "${api_state}" == 'serving' ]]
 }
 
 # Succeeds if the first argument equals one of the others.

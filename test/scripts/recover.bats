@@ -96,6 +96,28 @@ load case
   already_done before-the-incident/host-2/01-prepare-on-host-2.sh
 }
 
+@test "a machine that cannot log in is told which server recovered" {
+  build_world before-the-incident/host-2
+  bundle='before-the-incident'
+  recovered host-2 'Log in to host-1' --fenced host-1,host-3
+  recovered host-1 'Log in to host-3'
+  replace_machine host-3
+  recover host-3 --status
+  assert_output --partial 'Assuming that host-1 is the recovery host'
+  recover host-2 --yes --gone host-3
+  assert_output --partial 'replaces host-3, run bash recover.sh --recovery-host host-2 on it now'
+  recovered host-3 'Log in to host-2' --recovery-host host-2 --swarm-token-file /root/manager-token
+  recovered host-2 'The recovery is finished'
+}
+
+@test "a late removal does not send the operator back to hosts that have joined" {
+  world_after guide-rejoin/08-join-on-host-3.sh
+  replace_machine host-4
+  recover host-1 --yes --gone host-4
+  assert_ended 0
+  refute_output --partial 'Log in to host-2'
+}
+
 @test "the top-level recover.sh refuses a healthy cluster, an unknown host and a missing directory" {
   WORLD_INTACT=yes build_world before-the-incident/host-2
   bundle='before-the-incident'

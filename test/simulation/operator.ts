@@ -103,6 +103,13 @@ const handOvers: readonly (readonly [RegExp, Reaction])[] = [
     /Log in to (\S+) .* --join (\S+)$/u,
     (_, host, client) => [recoverOn(host, { '--join': client })],
   ],
+  [
+    /Log in to (\S+) .* --recovery-host (\S+)$/u,
+    (situation, host, recoveryHost) => {
+      const command = goTo(situation, host);
+      return [{ ...command, flags: { ...command.flags, '--recovery-host': recoveryHost } }];
+    },
+  ],
   [/Log in to (\S+) .*and run: bash recover\.sh$/u, (situation, host) => [goTo(situation, host)]],
 ];
 

@@ -17,6 +17,7 @@ export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
   const optionLines = scripts.flatMap(({ text }) => getOptionLines(text));
   const view = {
     name: plan.name,
+    hasOnePlan: hasOnePlan(plan),
     optionLines: [...new Map(optionLines.map((line) => [line.split(/ +/u)[1], line])).values()],
     scripts: scripts.map(({ path, role, host, subject, when, text }) =>
       [path, role, host, subject, when, ...getOptionSyntax(text).keys()].join(' '),
@@ -30,8 +31,12 @@ export function emitTopLevelRecover(plan: Plan, templates: Templates): EmittedFi
   const optionLines = getOptionLines(emitRecover(plan, templates).text).filter(
     (line) => !line.includes('--recovery-host'),
   );
-  const view = { optionLines, hasOnePlan: plan.recovery.chosen !== 'each' };
+  const view = { optionLines, hasOnePlan: hasOnePlan(plan) };
   return toFile(renderStandalone(plan, templates, templates.recoverAny, { view }));
+}
+
+function hasOnePlan({ recovery }: Plan): boolean {
+  return recovery.chosen !== 'each';
 }
 
 function toFile(text: string): EmittedFile {
