@@ -996,10 +996,24 @@ select_run_to_prepare() {
   if has_marker started && ! is_abandoned && load_credentials "${DATA_DIR}"; then
     state=$(probe_server "${HOST}")
     if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
+    if ! compgen -G "${RUN_DIR}/*-verify-on-*.done" >/dev/null; then require_restored_cluster_down; fi
     warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
   fi
   if has_marker started || is_abandoned; then select_next_run; fi
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
+}
+
+# If the servers that have rejoined have a quorum without this host, the recovery only needs to wait for it.
+require_restored_cluster_down() {
+  local host published
+  survey_servers "${OTHER_SERVERS[@]}"
+  for host in $(get_other_servers_in serving); do
+    if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
+      && [[ "${published%.*}" == "${RUN_DIR##*/}" ]]; then
+      die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
+        "run this script again in a minute. If ${SERVICE} stays down, check its log"
+    fi
+  done
 }
 
 # Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
@@ -1078,6 +1092,8 @@ begin_run() {
 # The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
 # without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
 is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
+get_published_recovery_id() { etcdctl get --print-value-only plan-recovery; }
 
 # etcd cannot save a snapshot without quorum. So a temporary etcd does it, as a one-member cluster on a copy of the
 # data. Unlike member/snap/db, the result includes the write-ahead log and has a checksum.

@@ -48,10 +48,24 @@ select_run_to_prepare() {
   if has_marker started && ! is_abandoned && load_credentials "${DATA_DIR}"; then
     state=$(probe_server "${HOST}")
     if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
+    if ! compgen -G "${RUN_DIR}/*-verify-on-*.done" >/dev/null; then require_restored_cluster_down; fi
     warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
   fi
   if has_marker started || is_abandoned; then select_next_run; fi
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
+}
+
+# If the servers that have rejoined have a quorum without this host, the recovery only needs to wait for it.
+require_restored_cluster_down() {
+  local host published
+  survey_servers "${OTHER_SERVERS[@]}"
+  for host in $(get_other_servers_in serving); do
+    if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
+      && [[ "${published%.*}" == "${RUN_DIR##*/}" ]]; then
+      die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
+        "run this script again in a minute. If ${SERVICE} stays down, check its log"
+    fi
+  done
 }
 
 # Until the gate is open no other server can have joined, so phase 4 only needs to be run again.

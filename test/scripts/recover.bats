@@ -151,6 +151,14 @@ load case
   recovered host-2 'Log in to host-3' --recovery-host host-1
 }
 
+@test "a recovery host that stalls after the others have rejoined is told to wait" {
+  world_before "${verify}"
+  set_state host/host-1/mute yes
+  refused 75 'host-2 is serving the restored cluster, but host-1 is not' "${prepare}"
+  set_state host/host-1/mute no
+  recovered host-1 'The recovery is finished'
+}
+
 @test "a pre-incident bundle that names its recovery host leads there from every host" {
   compile_variant pinned before-the-incident '.recovery.host = "host-2"'
   build_world pinned/host-2
