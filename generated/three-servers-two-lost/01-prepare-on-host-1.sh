@@ -2026,12 +2026,13 @@ stop_database_containers() (
   wait
 )
 
-# Leaves the container to Docker, unless its Postgres is known to have stopped.
+# Leaves the container to Docker unless its Postgres is known to have stopped. The wait is short, because the other
+# databases are down meanwhile.
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
-  run with_timeout 10 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
-    sh -c 'pg_ctl stop --mode fast --timeout 5; pg_ctl status' || status=$?
+  run with_timeout 4 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
+    sh -c 'pg_ctl stop --mode fast --timeout 2; pg_ctl status' || status=$?
   if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
 }
 
