@@ -29,5 +29,7 @@ export async function dockerEngine(name: Engine['name']): Promise<Engine> {
   });
   // Images: Debian's containerd is too old for the new store. Seccomp: runc is built without it.
   const images = ['--feature', 'containerd-snapshotter=false'];
-  return { name, directory, options: [...images, '--seccomp-profile', 'unconfined'] };
+  // Debian's docker-proxy is too old for this engine.
+  const ports = ['--userland-proxy=false'];
+  return { name, directory, options: [...images, ...ports, '--seccomp-profile', 'unconfined'] };
 }
