@@ -47,7 +47,7 @@ export function createCluster() {
     reads: 0,
     tasks: [] as unknown[],
     task: { status: 'completed' },
-    /** Fixed responses, by method and path. */
+    /** Fixed responses, by method and path. Status 0 drops the connection. */
     overrides: new Map<string, Response>(),
     keyRoot: '',
     etcd: new Map<string, string>(),
@@ -58,6 +58,8 @@ export function createCluster() {
     progress: {} as Record<string, Record<string, number>>,
     /** The output of docker, by the start of its arguments. */
     docker: { ps: 'container' } as Record<string, string>,
+    /** Tool commands that contain this text fail. */
+    failingCommand: null as string | null,
     commands: [] as string[],
     /** Every request other than GET. */
     changes: [] as string[],
@@ -116,6 +118,7 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
   const [tool, ...args] = argv.slice(0, -1);
   const command = args.join(' ');
   cluster.commands.push(`${tool} ${command}`);
+  if (cluster.failingCommand !== null && command.includes(cluster.failingCommand)) return undefined;
   if (tool === 'etcdctl') return runEtcdctl(cluster, command, args.at(-1) ?? '', argv.at(-1) ?? '');
   const node = /host=postgres-db\d-(n\d)/u.exec(command)?.[1];
   if (node === undefined) {

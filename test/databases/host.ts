@@ -66,7 +66,8 @@ export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
       request.url ?? '',
       await text(request),
     );
-    response.writeHead(status).end(typeof body === 'string' ? body : JSON.stringify(body));
+    if (status === 0) response.destroy();
+    else response.writeHead(status).end(typeof body === 'string' ? body : JSON.stringify(body));
   };
   const api = createServer(listener).listen(0, '127.0.0.1');
   const socket = createServer(listener).listen(join(directory, 'socket'));

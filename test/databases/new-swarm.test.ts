@@ -1,7 +1,7 @@
 // @module-tag slow
 
 import { expect, test } from 'vitest';
-import { readRecording } from './cluster.ts';
+import { type Cluster, readRecording } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
 
 /** host-1 and host-2 are in the new Swarm. host-3 has not returned. */
@@ -63,4 +63,17 @@ test('a service that Docker rejects does not hold up the others', async () => {
     0,
     /could not recreate service db1-rest-9ptayhma.*network proxy not found/u,
   );
+});
+
+test.each<[string, (cluster: Cluster) => unknown]>([
+  [
+    'could not list the databases',
+    ({ overrides }) => overrides.set('GET /v1/databases', [500, '']),
+  ],
+  ['could not read what etcd stores', (cluster) => (cluster.failingCommand = '/resource_state/')],
+  ['Docker did not respond', ({ overrides }) => overrides.set('POST /networks/create', [0, ''])],
+])('stops with "%s" instead of skipping a database', async (message, injectFault) => {
+  const { cluster, restore } = await startNewSwarm();
+  injectFault(cluster);
+  expectExit(await restore(), 75, message);
 });

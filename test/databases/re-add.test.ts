@@ -39,7 +39,7 @@ test('adds the node and its service to the current spec, from the most complete 
     await reAdd('--writes-paused'),
     0,
     'node n2, copied from n3; service rest',
-    /db1 +ok/u,
+    /db1 +REPAIR/u,
   );
   expect(cluster.bodies[0]?.spec).toMatchObject({
     postgresql_conf: { work_mem: '16MB' },
@@ -81,7 +81,6 @@ test('never guesses the source node', async () => {
   const { reAdd, run } = await replaceHost2(undefined, {});
   expectExit(await reAdd('--writes-paused'), 78, '--source-node NODE: n1 or n3');
   expectExit(await reAdd('--writes-paused', '--source-node', 'n2'), 78, 'could not choose');
-  expectExit(await reAdd('--database', 'db'), 64, 'there is no database db');
   expectExit(
     await run('re-add-host-2', '--writes-paused', '--database', 'db1', '--source-node', 'n1'),
     3,
@@ -144,4 +143,29 @@ test('rebuilds the node of the recovery host only if its data is gone', async ()
     'node n1, copied from n2',
   );
   expect(cluster.changes).toEqual(['POST /v1/databases/db1?remove_host=host-1', update]);
+});
+
+test.each(['db', 'db1,db'])('--database %s names a database that does not exist', async (ids) => {
+  const { reAdd } = await replaceHost2();
+  expectExit(await reAdd('--writes-paused', '--database', ids), 64, /there is no database db$/mu);
+});
+
+test('adds nothing while the host, or another host of the database, is down', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  setHostState(cluster, 'host-3', 'unreachable');
+  expectExit(await reAdd('--writes-paused'), 78, 'db1 is also on host-3, which is not healthy');
+  setHostState(cluster, 'host-2', 'unreachable');
+  expectExit(await reAdd('--writes-paused'), 75, 'waiting for host-2 to be up');
+  expect(cluster.changes).toEqual([]);
+});
+
+test('does not rebuild the recovery host from survivors that differ, or from unreadable state', async () => {
+  const { cluster, run, loseInstanceData } = await startHost();
+  const rebuild = () => run('re-add-host-1', '--apply', '--writes-paused');
+  loseInstanceData();
+  cluster.progress = { n2: { n1: 5 }, n3: { n1: 4 } };
+  expectExit(await rebuild(), 78, '--accept-divergence db1');
+  cluster.failingCommand = '/resource_state/db1';
+  expectExit(await rebuild(), 75, 'could not read what etcd stores');
+  expect(cluster.changes).toEqual([]);
 });

@@ -115,7 +115,7 @@ test('--also leaves a host that is up in its databases', async () => {
 test('a recovery host without its instance data leaves in the same update', async () => {
   const { cluster, remove, loseInstanceData } = await loseHost2();
   loseInstanceData();
-  expectExit(await remove(), 0, 'dropping n1, n2');
+  expectExit(await remove(), 0, 'db1 has no data on host-1', 'dropping n1, n2');
   expect(cluster.changes).toEqual([`${update}&remove_host=host-1`, removal]);
 });
 
@@ -285,4 +285,31 @@ test('with systemd, the local psql runs the query', async () => {
     expect.stringMatching(/^psql .*-n1-/u),
     expect.stringMatching(/^psql .*-n3-/u),
   ]);
+});
+
+test.each(['/database_specs/db1', 'plan-recovery/removed/db1', '/resource_state/db1'])(
+  'nothing is removed if %s cannot be read',
+  async (key) => {
+    const { cluster, remove } = await loseHost2();
+    cluster.failingCommand = key;
+    expectExit(await remove(), 75, 'could not read what etcd stores about database db1');
+    expect(cluster.changes).toEqual([]);
+  },
+);
+
+test('an update without a response keeps the host', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.overrides.set(update, [0, '']);
+  expectExit(await remove(), 75, 'no response to POST');
+  expect(cluster.changes).toEqual([update]);
+});
+
+test('the etcd member stays until the host has left the host list', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.overrides.set(removal, [200, { task: { task_id: 't' } }]);
+  cluster.overrides.set('GET /v1/hosts/host-2/tasks/t', [200, { status: 'failed', error: 'busy' }]);
+  expectExit(await remove(), 1, 'the removal of host-2 failed: busy');
+  cluster.overrides.delete('GET /v1/hosts/host-2/tasks/t');
+  expectExit(await remove(), 75, 'waiting for host-2 to leave the host list');
+  expect(cluster.commands.join()).not.toContain('member remove');
 });

@@ -112,3 +112,10 @@ test('a recovery host without its instance data is sent to the re-add script', a
   loseInstanceData();
   expectExit(await verify(), 75, 'rebuild it with if-needed/re-add-host-1-on-host-1.sh');
 });
+
+test('phase 4 does not record an unreadable database list as empty', async () => {
+  const { cluster, call, read } = await startHost();
+  cluster.overrides.set('GET /v1/databases', [500, '']);
+  expectExit(await call('start', 'record_database_state'), 75, 'could not list the databases');
+  expect(() => read('plan-recovery/run/failed-before')).toThrow('ENOENT');
+});

@@ -30,3 +30,14 @@ load ../scripts/case
   on_machine eu-1 -c "${output##*replacement: }"
   allowed "${script}"
 }
+
+@test "databases are changed only on the recovery host, and only once it has recovered" {
+  local script
+  build_world "${three}"
+  for script in "${remove}" "${three}/if-needed/re-add-host-2-on-host-1.sh"; do
+    set_state host/host-1/addresses 192.168.104.9
+    refused 78 "does not have host-1's address" "${script}"
+    set_state host/host-1/addresses 192.168.104.1
+    refused 75 'finish phases 1 to 4 first' "${script}"
+  done
+}

@@ -970,6 +970,7 @@ plan_removals() {
     lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
     if [[ -n "${lost}" ]]; then
       require_all_instances_lost "${database}" "${lost}"
+      warn "database ${database} has no data on ${HOST}, so ${HOST} leaves it too. If a disk is only unmounted, mount it first"
       hosts+=",${HOST}"
     fi
     if is_being_deleted "${database}" || ! has_node_outside "${database}" "${hosts}"; then

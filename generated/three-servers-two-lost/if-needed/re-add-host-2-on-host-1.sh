@@ -820,15 +820,16 @@ require_source_node() {
 
 # Limits DATABASES to the ones that --database names.
 select_databases() {
+  local named="${OPTIONS[--database]:-}"
   local database
   local -a selected=()
-  if [[ -z "${OPTIONS[--database]:-}" ]]; then return 0; fi
-  for database in "${DATABASES[@]}"; do
-    if is_listed "${database}" "${OPTIONS[--database]:-}"; then selected+=("${database}"); fi
+  if [[ -z "${named}" ]]; then return 0; fi
+  for database in ${named//,/ }; do
+    if ! is_one_of "${database}" "${DATABASES[@]}"; then
+      die 64 "there is no database ${database}" "choose from: ${DATABASES[*]}"
+    fi
+    if ! is_one_of "${database}" "${selected[@]}"; then selected+=("${database}"); fi
   done
-  if ((${#selected[@]} == 0)); then
-    die 64 "there is no database ${OPTIONS[--database]}" "choose from: ${DATABASES[*]}"
-  fi
   DATABASES=("${selected[@]}")
 }
 
