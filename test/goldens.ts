@@ -93,9 +93,9 @@ export async function writeBundles(directory: string): Promise<void> {
   for (const example of examples()) replace(join(directory, example), await bundleOf(example));
 }
 
-/** The generated reference files, by name. */
+/** The generated reference files, by their path from generated/. */
 const documents: Readonly<Record<string, () => string>> = {
-  'inventory.md': renderInventoryReference,
+  '../templates/manual/inventory.md': renderInventoryReference,
   'inventory.schema.json': () => `${JSON.stringify(inventorySchema(), null, 2)}\n`,
   // Committed so that a package can be made without the dependencies.
   'plan.1': () => renderManPage(buildCommandModel(createProgram())),

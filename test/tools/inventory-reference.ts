@@ -1,4 +1,4 @@
-// Generates the inventory reference, generated/inventory.md, from the JSON Schema.
+// Generates the inventory reference, templates/manual/inventory.md, from the JSON Schema.
 
 import { inventorySchema } from '../../compiler/inventory/schema.ts';
 import { asRecord } from '../../compiler/io/json.ts';
@@ -59,7 +59,7 @@ export function renderInventoryReference(): string {
   return `# Inventory reference
 
 An inventory is JSON, with comments and trailing commas allowed. \`plan init\` generates one from a running cluster, and
-\`plan init --example\` writes a template. Editors can check it against [inventory.schema.json](inventory.schema.json);
+\`plan init --example\` writes a template. Editors can check it against the JSON Schema from \`plan schema\`;
 \`plan validate\` also checks the rules between fields. Keys are optional unless marked as required.
 
 | Key | Default | Values or example | Description |
