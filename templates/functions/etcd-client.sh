@@ -1,4 +1,4 @@
-etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
@@ -10,7 +10,8 @@ etcdctl_within() {
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
 # This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
@@ -39,7 +40,7 @@ remove_stale_learner() {
   local host="$1"
   local ids id
   ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
-  for id in ${ids}; do run etcdctl member remove "${id}"; done
+  for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
 }
 
 require_only_voter() {
@@ -70,7 +71,7 @@ get_client_url() {
   if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
     echo "${CLIENT_URL_OF["${host}"]}"
   else
-    etcdctl member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
+    etcdctl_timed member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
   fi
 }
 
@@ -87,9 +88,9 @@ report_fault_tolerance() {
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
-  key=$(etcdctl get --keys-only "${suffix}") || return
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
   if [[ -z "${key}" ]]; then
-    key=$(etcdctl get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
 }
@@ -99,5 +100,5 @@ get_stored_value() {
   local key="$1"
   local root
   root=$(get_key_root) || return
-  etcdctl get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }

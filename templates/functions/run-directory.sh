@@ -152,7 +152,7 @@ open_gate() {
 
 close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 
-get_published_recovery_id() { etcdctl get --print-value-only plan-recovery; }
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
 # Reading it also proves that the cluster accepts this host's certificate and password.

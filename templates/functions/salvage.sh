@@ -50,7 +50,7 @@ skip_newest_raft_snapshot() {
 require_known_stored_servers() {
   local root keys key mode
   root=$(get_key_root)
-  keys=$(etcdctl get --prefix --keys-only "${root}/hosts/")
+  keys=$(etcdctl_timed get --prefix --keys-only "${root}/hosts/")
   for key in ${keys}; do
     if is_one_of "${key##*/}" "${HOSTS[@]}"; then continue; fi
     mode=$(get_stored_value "/hosts/${key##*/}" | jq -r '.etcd_mode')

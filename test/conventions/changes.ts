@@ -12,8 +12,8 @@ const readOnlyCommands = new Set(
 
 /** The read-only uses of other commands. */
 const readOnlyUses = [
-  /^docker(_once)? (info|ps|inspect|(node|service|network|volume) (ls|inspect|ps))\b/u,
-  /^etcdctl(_within (\S+|\$\(\(.*\)\)))? (get|member list|alarm list|endpoint)\b/u,
+  /^docker(_once|_retry)? (info|ps|inspect|(node|service|network|volume) (ls|inspect|ps))\b/u,
+  /^etcdctl(_timed|_within (\S+|\$\(\(.*\)\)))? (get|member list|alarm list|endpoint)\b/u,
   /^etcdutl snapshot status\b/u,
   /^systemctl (show|cat|is-\w+)\b/u,
   /^ip -o (route get|address$)/u,
@@ -29,7 +29,7 @@ const readOnlyUses = [
 ];
 
 /** Functions that pass their arguments on to a program. They are judged where they are called. */
-const wrappers = /^(docker(_once)?|etcdctl(_within)?|systemctl|(api|http|etcd_http)_request)$/u;
+const wrappers = /^(docker(_once|_retry)?|etcdctl(_timed|_within)?|systemctl|(api|http|etcd_http)_request)$/u;
 
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
@@ -46,7 +46,7 @@ const harmless = [
   /^(read_archive_head|collect_stack_file): > \$\{target\}$/u,
   /: > \$\{(samples|response|task)_file\}$/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
-  /^run_beside_instance: docker(_once)? service (create|logs|rm) /u,
+  /^run_beside_instance: docker(_once|_retry)? service (create|logs|rm) /u,
 ];
 
 /** Changes that cannot go through `run`. */

@@ -35,7 +35,7 @@ require_known_voters() {
   done
 }
 
-get_current_revision() { etcdctl get -w json plan-recovery | jq -e .header.revision; }
+get_current_revision() { etcdctl_timed get -w json plan-recovery | jq -e .header.revision; }
 
 # Sets LIVE_KEYS to the etcd keys of the hosts and databases that the API lists.
 load_live_keys() {
@@ -91,8 +91,8 @@ compare_with_cluster() {
   if [[ "${voters}" != "${HOST}" ]]; then fail_rehearsal "restores with the voting members ${voters}"; fi
   root=$(get_key_root)
   keys=$(
-    etcdctl get --prefix --keys-only "${root}/hosts/"
-    etcdctl get --prefix --keys-only "${root}/databases/"
+    etcdctl_timed get --prefix --keys-only "${root}/hosts/"
+    etcdctl_timed get --prefix --keys-only "${root}/databases/"
   )
   for key in ${LIVE_KEYS}; do
     if ! is_listed "${root}${key}" "${keys}"; then fail_rehearsal "does not contain ${key}"; fi

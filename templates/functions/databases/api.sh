@@ -52,7 +52,7 @@ list_stopped_instances() {
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
   local database="$1" database_file="$2"
-  etcdctl get --print-value-only "plan-recovery/removed/${database}" \
+  etcdctl_timed get --print-value-only "plan-recovery/removed/${database}" \
     | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
@@ -60,7 +60,7 @@ get_removal_record() {
 # Stores the record that is on standard input.
 put_removal_record() {
   local database="$1"
-  run etcdctl put "plan-recovery/removed/${database}"
+  run etcdctl_timed put "plan-recovery/removed/${database}"
 }
 
 # Prints the directory in memory where load_databases keeps a database's files.
@@ -171,7 +171,7 @@ release_database() {
   local entry root
   entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
   root=$(get_key_root)
-  run etcdctl put "${root}/databases/${database}" <<<"${entry}"
+  run etcdctl_timed put "${root}/databases/${database}" <<<"${entry}"
 }
 
 # Sends a request, and prints the id of the task that it starts, if any.

@@ -59,7 +59,7 @@ forget_instance_resources() {
     |= with_entries(select(.key | test("[.](network|job|patroni_cluster)$")))')
   if [[ -z "${stored}" ]]; then return 0; fi
   root=$(get_key_root)
-  run etcdctl put "${root}/resource_state/${database}" <<<"${stored}"
+  run etcdctl_timed put "${root}/resource_state/${database}" <<<"${stored}"
 }
 
 # Prints a database's state, absent or unknown.

@@ -195,6 +195,6 @@ remove_host_entry() {
   wait_for "${DEADLINE_TASK}" "${host} to leave the host list" absent probe_host_entry "${host}"
   member_ids=$(get_members_of "${host}" | awk '{ print $1 }')
   for member_id in ${member_ids}; do
-    run etcdctl member remove "${member_id}"
+    run etcdctl_timed member remove "${member_id}"
   done
 }

@@ -4,10 +4,10 @@
 get_database_services() {
   local service_ids
   local -a services
-  service_ids=$(docker service ls --quiet --filter label=pgedge.database.id) || return
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
   if [[ -z "${service_ids}" ]]; then return 0; fi
   mapfile -t services <<<"${service_ids}"
-  docker service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
 
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
@@ -19,8 +19,8 @@ list_deployed_databases() {
 remove_database_services() {
   local database="$1"
   local service_ids service_id
-  service_ids=$(docker service ls --quiet --filter "label=pgedge.database.id=${database}")
-  for service_id in ${service_ids}; do run docker service rm "${service_id}"; done
+  service_ids=$(docker_retry service ls --quiet --filter "label=pgedge.database.id=${database}")
+  for service_id in ${service_ids}; do run docker_retry service rm "${service_id}"; done
 }
 
 describe_stopping_instances() {
@@ -41,7 +41,7 @@ query_instance() {
     <<<"${resources}") || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  containers=$(docker ps --quiet --filter label=pgedge.component=postgres \
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
   if [[ -n "${containers}" ]]; then
     docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
@@ -56,8 +56,8 @@ run_beside_instance() {
   local instance="$1" program="$2" arguments=("${@:3}")
   local service='plan-recovery-query' instance_service option_lines status=0
   local -a options
-  instance_service=$(docker service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
     | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
       (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
         | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
@@ -65,11 +65,11 @@ run_beside_instance() {
   mapfile -t options <<<"${option_lines}"
 
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
-  docker service create --detach --name "${service}" --no-resolve-image --no-healthcheck --restart-condition none \
-    --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" || status=$?
-  docker service rm "${service}" >/dev/null
+  docker_retry service rm "${service}" >/dev/null
   return "${status}"
 }
 

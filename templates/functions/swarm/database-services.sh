@@ -7,7 +7,7 @@ restore_database_services() {
   local databases database node_ids nodes
   databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   if [[ -z "${databases}" ]]; then return 0; fi
-  node_ids=$(docker node ls --quiet)
+  node_ids=$(docker_retry node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
   nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
     input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries')
@@ -26,7 +26,7 @@ repin_database_services() {
     | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
   if [[ -z "${changes}" ]]; then return 0; fi
   while read -r service old_constraint new_constraint; do
-    run docker service update --detach --no-resolve-image \
+    run docker_retry service update --detach --no-resolve-image \
       --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
   done <<<"${changes}"
 }
@@ -37,7 +37,7 @@ restore_database() {
   resources=$(get_database_resources "${database}") || die_unreadable "${database}"
   if [[ "${resources}" == '{}' ]]; then return 0; fi
   stopped=$(list_stopped_instances "${database}")
-  networks=$(docker network ls --format '{{.Name}}')
+  networks=$(docker_retry network ls --format '{{.Name}}')
   services=$(get_service_names)
   requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
   if [[ -z "${requests}" ]]; then return 0; fi

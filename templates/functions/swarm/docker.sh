@@ -1,6 +1,6 @@
 # Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
 # this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker() {
+docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
   local output error deadline now reported=''
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
@@ -24,20 +24,20 @@ docker() {
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 # Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
-load_docker_info() { DOCKER_INFO=$(docker info --format '{{json .}}'); }
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
 
 get_docker_info() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
 }
 
-get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints the newest container of this host's service as JSON, or nothing if there is none.
 get_latest_container() {
   local id container
   for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
-    id=$(docker ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
     if [[ -z "${id}" ]]; then return; fi
     if container=$(docker_once inspect "${id}" 2>&1); then
       jq -c '.[0]' <<<"${container}"
@@ -47,12 +47,12 @@ get_latest_container() {
   die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
 }
 
-get_service_names() { docker service ls --format '{{.Name}}'; }
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
 get_service_spec() {
   local service="$1" filter="$2"
-  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
 # Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
@@ -66,9 +66,9 @@ probe_replicas() {
 get_nodes() {
   local listing
   local -a ids
-  listing=$(docker node ls --quiet)
+  listing=$(docker_retry node ls --quiet)
   mapfile -t ids <<<"${listing}"
-  docker node inspect "${ids[@]}"
+  docker_retry node inspect "${ids[@]}"
 }
 
 probe_swarm_leader() {

@@ -13,8 +13,8 @@ hold_service() {
     if [[ -n "${mode}" ]]; then labels+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
   fi
   # Docker reads a mount as a CSV record.
-  run docker service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s "${labels[@]}" \
-    --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
+    "${labels[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
 # Prints nothing unless the service is held.
@@ -39,7 +39,7 @@ release_service() {
       changes+=(--env-rm PGEDGE_ETCD_MODE)
     fi
   fi
-  run docker service update "${changes[@]}" --detach "${service}"
+  run docker_retry service update "${changes[@]}" --detach "${service}"
 }
 
 # Prints those of the hosts that have a service. That of a removed host may have been deleted.
@@ -56,7 +56,7 @@ scale_down_hosts() {
   local -a scales=()
   deployed=$(get_deployed_hosts "$@")
   for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
-  if ((${#scales[@]} > 0)); then run docker service scale --detach "${scales[@]}"; fi
+  if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
 }
 
 hold_returning_servers() {

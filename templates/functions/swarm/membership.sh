@@ -76,7 +76,7 @@ join_swarm() {
   jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
     '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
     <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
-  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker swarm leave --force; fi
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker_retry swarm leave --force; fi
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   if [[ -s "${SCRATCH}/output" ]]; then

@@ -29,7 +29,7 @@ pin_service() {
       changes+=(--constraint-rm "${constraint}")
     fi
   done <<<"${constraints}"
-  run docker service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
+  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
   if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
     run docker_once node demote "${old_node}" || true
     run docker_once node rm --force "${old_node}" || true
@@ -49,7 +49,7 @@ start_client_service() {
     fi
     if [[ "${LAST_STATE}" != 'ready' ]]; then pin_service "${service}" "${LAST_STATE##* }"; fi
   fi
-  run docker service scale --detach "${service}=1"
+  run docker_retry service scale --detach "${service}=1"
 }
 
 # Prints `ready as NODE_ID` for a ready node at one of the host's addresses, or else the state of its service's node.

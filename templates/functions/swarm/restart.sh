@@ -1,6 +1,6 @@
 get_running_task() {
   local service="$1"
-  docker service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
+  docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
 }
 
 # Since Control Plane 0.8, a client host that kept running gets no more work after a restore.
@@ -12,9 +12,9 @@ restart_stale_clients() {
   for host in ${deployed}; do
     task=$(get_running_task "${SERVICE_OF["${host}"]}")
     if [[ -z "${task}" ]] || ! is_registered "${host}"; then continue; fi
-    created_at=$(docker inspect "${task}" | jq -r '.[0].CreatedAt')
+    created_at=$(docker_retry inspect "${task}" | jq -r '.[0].CreatedAt')
     created=$(date -d "${created_at}" +%s)
-    if ((created <= restored)); then run docker service update --force --detach "${SERVICE_OF["${host}"]}"; fi
+    if ((created <= restored)); then run docker_retry service update --force --detach "${SERVICE_OF["${host}"]}"; fi
   done
 }
 

@@ -111,7 +111,10 @@ revive_swarm() {
     | to_entries[] | select(.value) | .key, .value' "${docker_root}/swarm/docker-state.json")
   mapfile -t settings <<<"${listing}"
   close_manager_connections "${docker_root}"
-  run docker swarm init --force-new-cluster "${settings[@]}"
+  # A revival that timed out may still take effect, and a second one would restart the containers again.
+  if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
+    warn "docker swarm init did not succeed: $(tail -n 1 -- "${SCRATCH}/output")"
+  fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
 }
@@ -130,7 +133,7 @@ close_manager_connections() {
 # usually killed. A clean shutdown spares it crash recovery, and lets Swarm's restart delay pass during phases 2 to 4.
 stop_database_containers() (
   local containers id
-  containers=$(docker ps --quiet --filter label=pgedge.component=postgres)
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
   for id in ${containers}; do stop_database_container "${id}" & done
   wait
 )

@@ -63,7 +63,7 @@ require_service_stopped() {
 
 # Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
 stop_service() {
-  run docker service scale --detach "${SERVICE}=0"
+  run docker_retry service scale --detach "${SERVICE}=0"
   wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
   kill_containers
 }
@@ -163,12 +163,12 @@ probe_remote_hold() {
 set_recovery_mark() {
   local node
   node=$(get_docker_info .Swarm.NodeID)
-  run docker node update --availability active --label-add "plan.recovery=${RUN_DIR##*/}" "${node}"
+  run docker_retry node update --availability active --label-add "plan.recovery=${RUN_DIR##*/}" "${node}"
 }
 
 # This includes the mark of a recovery host that was itself lost.
 clear_recovery_mark() {
   local nodes node
-  nodes=$(docker node ls --quiet --filter node.label=plan.recovery)
-  for node in ${nodes}; do run docker node update --label-rm plan.recovery "${node}"; done
+  nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
+  for node in ${nodes}; do run docker_retry node update --label-rm plan.recovery "${node}"; done
 }

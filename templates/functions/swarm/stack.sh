@@ -44,7 +44,7 @@ create_swarm() {
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
-  run docker node update --availability drain "${node}"
+  run docker_retry node update --availability drain "${node}"
   run deploy_stack "${stack_file}"
   scale_down_hosts "${HOSTS[@]}"
   pin_service "${SERVICE}" "${node}"
