@@ -6,7 +6,7 @@ import { loadTemplates } from './templates.ts';
 
 const templates = loadTemplates();
 const { script, start, recover, recoverAny, triage, watch } = templates;
-const { alerts, runbook, choice, review, runbookPage, runbookHtml } = templates;
+const { alerts, runbook, choice, review, runbookPage } = templates;
 const bash = [
   script,
   start,
@@ -16,5 +16,5 @@ const bash = [
   watch,
   ...Object.values(templates.scripts),
 ];
-const html = [runbookPage, runbookHtml.intro, runbookHtml.rest];
+const html = [runbookPage];
 writeFileSync(builtFile, precompileTemplates([...bash, alerts, runbook, choice, review], html));

@@ -5,7 +5,7 @@ import { createRequire } from 'node:module';
 import type Handlebars from 'handlebars';
 import loaded from 'handlebars/runtime.js';
 import { memoize } from './memoize.ts';
-import { type Inline, toHtml, toMarkdown } from './runbook/inline.ts';
+import { type Inline, toMarkdown } from './runbook/inline.ts';
 import { sh } from './templates.ts';
 
 /** The Handlebars runtime ships without usable types. */
@@ -24,8 +24,7 @@ const text: Dialect = {
 
 const html: Dialect = {
   helpers: {
-    inline: (words: Inline) => new runtime.SafeString(toHtml(words)),
-    /** Inserts the output of {@link renderHtml} without escaping it again. */
+    /** Inserts converted Markdown without escaping it again. */
     section: (section: { readonly html: string }) => new runtime.SafeString(section.html),
     css: (style: string) => {
       if (style.includes('<')) throw new Error('a style could end its element');

@@ -3,7 +3,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
 import type { Role } from '../plan/ir.ts';
-import { convertTemplateToHtml } from './runbook/markdown.ts';
 
 export type Templates = ReturnType<typeof loadTemplates>;
 
@@ -19,7 +18,6 @@ export function loadTemplates() {
       .filter((path) => path.endsWith('.sh'))
       .map(read)
       .join('\n');
-  const runbook = read('runbook.md.hbs');
   const scripts = listFiles('scripts/').map((name) => [
     name.replace(/\.sh\.hbs$/u, ''),
     read(`scripts/${name}`),
@@ -48,9 +46,8 @@ export function loadTemplates() {
     evidence: ['facts', 'verdict', 'findings'].map((name) => read(`triage/${name}.jq`)).join('\n'),
     report: read('triage/report.jq'),
     compare: read('triage/compare.jq'),
-    runbook,
-    /** The content, layout and style sheet of RUNBOOK.html. */
-    runbookHtml: convertTemplateToHtml(runbook),
+    runbook: read('runbook.md.hbs'),
+    /** The layout and style sheet of RUNBOOK.html. */
     runbookPage: read('runbook.html.hbs'),
     runbookStyle: read('runbook.css'),
     /** The README.md of a bundle that is compiled before an incident. */

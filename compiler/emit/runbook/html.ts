@@ -4,10 +4,11 @@ import { createHash } from 'node:crypto';
 import { renderHtml } from '../render.ts';
 import type { Templates } from '../templates.ts';
 import { buildQuorumDiagrams } from './diagrams.ts';
-import type { RunbookView } from './runbook.ts';
+import { convertMarkdownToHtml } from './markdown.ts';
+import { emitRunbook, type RunbookView } from './runbook.ts';
 
 export function emitRunbookHtml(view: RunbookView, templates: Templates): string {
-  const { intro, rest, sections } = templates.runbookHtml;
+  const { intro, rest, sections } = convertMarkdownToHtml(emitRunbook(view, templates));
   const style = `${templates.runbookStyle}${buildFooterStyle(view.plan)}`;
   return renderHtml(templates.runbookPage, {
     ...view,
@@ -16,8 +17,8 @@ export function emitRunbookHtml(view: RunbookView, templates: Templates): string
     policy: `default-src 'none'; style-src 'sha256-${createHash('sha256').update(style).digest('base64')}'; base-uri 'none'; form-action 'none'`,
     sections,
     diagrams: buildQuorumDiagrams(view),
-    intro: { html: renderHtml(intro, view) },
-    rest: { html: renderHtml(rest, view) },
+    intro: { html: intro },
+    rest: { html: rest },
   });
 }
 

@@ -1,4 +1,4 @@
-// Inline text that renders as Markdown or as HTML, so that one view serves both runbooks.
+// Sentences with values in them, and their escaping for Markdown and HTML.
 
 /** Plain text, or a literal that a person types or compares. */
 type Span = string | { readonly code: string };
@@ -40,14 +40,6 @@ function toCodeSpan(text: string): string {
   const longestRun = Math.max(0, ...(text.match(/`+/gu) ?? []).map((run) => run.length));
   const fence = '`'.repeat(longestRun + 1);
   return longestRun === 0 ? `${fence}${text}${fence}` : `${fence} ${text} ${fence}`;
-}
-
-export function toHtml(spans: Inline): string {
-  return spans
-    .map((span) =>
-      typeof span === 'string' ? escapeHtml(span) : `<code>${escapeHtml(span.code)}</code>`,
-    )
-    .join('');
 }
 
 const entities: Readonly<Record<string, string>> = {
