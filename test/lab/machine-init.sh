@@ -26,8 +26,8 @@ main() {
   wait "$!"
 }
 
-# Only /usr, devices and cgroups are shared with the outer computer; /run, /tmp and /dev/shm start
-# empty.
+# Only /usr, devices and cgroups are shared with the outer computer, and /mnt/shared with the other
+# machines; /run, /tmp and /dev/shm start empty.
 enter_disk() {
   local -r root="${1}"
   mount --make-rprivate /
@@ -35,6 +35,8 @@ enter_disk() {
   mount --bind /usr "${root}/usr"
   mount -o remount,bind,ro "${root}/usr"
   mount --bind "${TOOLS}" "${root}/opt/etcd"
+  install -d -m 777 "${DISK}/../shared" "${root}/mnt/shared"
+  mount --bind "${DISK}/../shared" "${root}/mnt/shared"
   if [[ "${ENGINE}" != debian ]]; then
     mount --bind "${ENGINE}" "${root}/opt/engine"
   elif [[ -e /usr/local/bin/docker && -e /usr/bin/docker ]]; then

@@ -60,6 +60,9 @@ export type RunOptions = {
 
 const here = fileURLToPath(new URL('.', import.meta.url));
 
+/** A folder that every machine mounts, like an NFS share. It outlives them all. */
+export const sharedFolder = '/mnt/shared';
+
 /** The PATH on every machine. */
 const bareEnvironment = {
   PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',

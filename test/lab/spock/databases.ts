@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ask, type Cluster, hostOf, mustAnswer } from '../cluster.ts';
-import { outside, until } from '../machines.ts';
+import { outside, sharedFolder, until } from '../machines.ts';
 
 export type DatabaseNode = {
   readonly name: string;
@@ -11,18 +11,33 @@ export type DatabaseNode = {
   readonly host_ids: readonly string[];
 };
 
-export type Database = { readonly id: string; readonly nodes: readonly DatabaseNode[] };
+export type Database = {
+  readonly id: string;
+  readonly nodes: readonly DatabaseNode[];
+  /** More fields of the spec, such as {@link withBackups}. */
+  readonly spec?: Readonly<Record<string, unknown>>;
+};
+
+/** A pgBackRest repository on the machines' shared folder, which stands in for S3. */
+export const withBackups = {
+  backup_config: { repositories: [{ id: 'shared', type: 'posix', base_path: '/backups' }] },
+  orchestrator_opts: {
+    swarm: { extra_volumes: [{ host_path: sharedFolder, destination_path: '/backups' }] },
+  },
+};
 
 export const clientEnvironment = { PGUSER: 'admin', PGPASSWORD: 'lab-only', PGDATABASE: 'app' };
 
 /** Creates the database with the replicated table `writes`. */
-export async function createDatabase(cluster: Cluster, { id, nodes }: Database): Promise<void> {
+export async function createDatabase(cluster: Cluster, database: Database): Promise<void> {
+  const { id, nodes } = database;
   const { PGUSER: username, PGPASSWORD: password, PGDATABASE: name } = clientEnvironment;
   const spec = {
     database_name: name,
     database_users: [{ username, password, db_owner: true, attributes: ['SUPERUSER', 'LOGIN'] }],
     postgresql_conf: { max_connections: 60, shared_buffers: '32MB' },
     nodes,
+    ...database.spec,
   };
   await runTask(cluster, id, 'POST', '/v1/databases', { id, spec });
   const table = 'CREATE TABLE IF NOT EXISTS writes (id uuid PRIMARY KEY)';

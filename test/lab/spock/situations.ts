@@ -178,12 +178,12 @@ async function databaseLosesEveryNode(incident: Incident): Promise<void> {
 }
 
 /** The operator logs in a minute later. By then, nodes that have a replica are read-only. */
-async function loseQuorum({ stage, cluster }: Incident, hosts: readonly string[]): Promise<void> {
+export async function loseQuorum({ stage, cluster }: Incident, hosts: readonly string[]): Promise<void> {
   await lose(stage, cluster, hosts);
   await sleep(60_000);
 }
 
-async function bringBack(
+export async function bringBack(
   { stage, cluster, type }: Incident,
   hosts: readonly string[],
 ): Promise<void> {
@@ -195,7 +195,7 @@ async function bringBack(
 }
 
 /** Returns the path of a new backup on host-1. */
-async function takeBackup({ cluster, bundle }: Incident): Promise<string> {
+export async function takeBackup({ cluster, bundle }: Incident): Promise<string> {
   const { machine, dataDirectory } = hostOf(cluster, 'host-1');
   await run(machine, [
     'bash',
