@@ -39,25 +39,38 @@ export function examples(): readonly string[] {
 /** The example whose bundle is committed completely. */
 const complete = 'three-servers-two-lost';
 
+/** The documents that the other examples keep. A pre-incident bundle has them for each server. */
+const keptDocuments = /^(?:inventory\.json|plan\.json|README\.md|REVIEW\.md|RUNBOOK\.md)$/u;
+
 /**
- * One example is committed in full. For the others only the main section of each script is kept (as
- * NAME.excerpt), so that a change to a shared function shows up in one bundle.
+ * One example is committed in full. The others keep their documents, and the main section (as
+ * NAME.excerpt) of each kind of script that no earlier example shows for their orchestrator.
  */
 export async function committedOf(example: string): Promise<readonly EmittedFile[]> {
   const files = await bundleOf(example);
   if (example === complete) return files;
-  return files
-    .filter(
-      ({ path }) =>
-        !/(?:^|\/)(?:SHA256SUMS|review\.sh|recover\.sh|triage\.sh|watch\.sh|alerts\.yml|RUNBOOK\.html)$/u.test(
-          path,
-        ),
-    )
-    .map((file) => (isScript(file.path) ? excerptScript(file) : file));
+  const excerpted = chooseExcerpts(example);
+  return files.flatMap((file) => {
+    if (excerpted.has(file.path)) return [excerptScript(file)];
+    return keptDocuments.test(file.path) ? [file] : [];
+  });
 }
 
-function isScript(path: string): boolean {
-  return path.endsWith('.sh');
+/** Returns the paths of the scripts in an example that are the first of their kind. */
+function chooseExcerpts(example: string): ReadonlySet<string> {
+  const firsts = new Map<string, { readonly example: string; readonly path: string }>();
+  for (const name of [complete, ...examples()]) {
+    const plans = readExample(name).plans.filter(({ quorum }) => quorum.verdict === 'lost');
+    for (const { cluster, scripts } of plans) {
+      for (const { role, path } of scripts) {
+        const kind = `${cluster.orchestrator} ${role}`;
+        if (!firsts.has(kind)) firsts.set(kind, { example: name, path });
+      }
+    }
+  }
+  return new Set(
+    [...firsts.values()].flatMap((each) => (each.example === example ? each.path : [])),
+  );
 }
 
 /** Cuts a script off before its shared functions. */
@@ -66,12 +79,18 @@ function excerptScript({ path, text }: EmittedFile): EmittedFile {
   return { path: path.replace(/\.sh$/u, '.excerpt'), mode: 0o644, text: `${excerpt}\n` };
 }
 
-/** Compiles an example in memory. Throws if its inventory is invalid. */
-export async function bundleOf(example: string): Promise<readonly EmittedFile[]> {
+/** Throws if the example's inventory is invalid. */
+function readExample(example: string) {
   const text = readFileSync(join(generated, example, 'inventory.json'), 'utf8');
   const parsed = parseInventory(text, `generated/${example}/inventory.json`);
   if (!parsed.ok) throw new Error(formatDiagnostics(parsed.diagnostics, { colour: false }));
-  return [...emitBundle(buildPlans(parsed.inventory), text, loadTemplates())];
+  return { text, plans: buildPlans(parsed.inventory) };
+}
+
+/** Compiles an example in memory. */
+export async function bundleOf(example: string): Promise<readonly EmittedFile[]> {
+  const { text, plans } = readExample(example);
+  return [...emitBundle(plans, text, loadTemplates())];
 }
 
 /** What is stale, missing or left over in an example's folder. */

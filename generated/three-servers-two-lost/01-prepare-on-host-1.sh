@@ -359,7 +359,7 @@ set_owner() {
   fi
 }
 
-etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
@@ -372,9 +372,9 @@ etcdctl_within() {
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
-  key=$(etcdctl get --keys-only "${suffix}") || return
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
   if [[ -z "${key}" ]]; then
-    key=$(etcdctl get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
 }
@@ -384,7 +384,7 @@ get_stored_value() {
   local key="$1"
   local root
   root=$(get_key_root) || return
-  etcdctl get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
 # Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
@@ -1093,7 +1093,7 @@ begin_run() {
 # without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
 is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
-get_published_recovery_id() { etcdctl get --print-value-only plan-recovery; }
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # etcd cannot save a snapshot without quorum. So a temporary etcd does it, as a one-member cluster on a copy of the
 # data. Unlike member/snap/db, the result includes the write-ahead log and has a checksum.
@@ -1147,7 +1147,7 @@ skip_newest_raft_snapshot() {
 require_known_stored_servers() {
   local root keys key mode
   root=$(get_key_root)
-  keys=$(etcdctl get --prefix --keys-only "${root}/hosts/")
+  keys=$(etcdctl_timed get --prefix --keys-only "${root}/hosts/")
   for key in ${keys}; do
     if is_one_of "${key##*/}" "${HOSTS[@]}"; then continue; fi
     mode=$(get_stored_value "/hosts/${key##*/}" | jq -r '.etcd_mode')
@@ -1759,7 +1759,7 @@ extract_snapshot() {
 
 # Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
 # this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker() {
+docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
   local output error deadline now reported=''
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
@@ -1783,20 +1783,20 @@ docker() {
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 # Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
-load_docker_info() { DOCKER_INFO=$(docker info --format '{{json .}}'); }
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
 
 get_docker_info() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
 }
 
-get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints the newest container of this host's service as JSON, or nothing if there is none.
 get_latest_container() {
   local id container
   for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
-    id=$(docker ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
     if [[ -z "${id}" ]]; then return; fi
     if container=$(docker_once inspect "${id}" 2>&1); then
       jq -c '.[0]' <<<"${container}"
@@ -1806,12 +1806,12 @@ get_latest_container() {
   die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
 }
 
-get_service_names() { docker service ls --format '{{.Name}}'; }
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
 get_service_spec() {
   local service="$1" filter="$2"
-  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
 # Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
@@ -1825,9 +1825,9 @@ probe_replicas() {
 get_nodes() {
   local listing
   local -a ids
-  listing=$(docker node ls --quiet)
+  listing=$(docker_retry node ls --quiet)
   mapfile -t ids <<<"${listing}"
-  docker node inspect "${ids[@]}"
+  docker_retry node inspect "${ids[@]}"
 }
 
 probe_swarm_leader() {
@@ -1848,7 +1848,7 @@ scale_down_hosts() {
   local -a scales=()
   deployed=$(get_deployed_hosts "$@")
   for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
-  if ((${#scales[@]} > 0)); then run docker service scale --detach "${scales[@]}"; fi
+  if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
 }
 
 # Prints the node ID in a service's constraints, or nothing.
@@ -1882,7 +1882,7 @@ pin_service() {
       changes+=(--constraint-rm "${constraint}")
     fi
   done <<<"${constraints}"
-  run docker service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
+  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
   if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
     run docker_once node demote "${old_node}" || true
     run docker_once node rm --force "${old_node}" || true
@@ -2002,7 +2002,10 @@ revive_swarm() {
     | to_entries[] | select(.value) | .key, .value' "${docker_root}/swarm/docker-state.json")
   mapfile -t settings <<<"${listing}"
   close_manager_connections "${docker_root}"
-  run docker swarm init --force-new-cluster "${settings[@]}"
+  # A revival that timed out may still take effect, and a second one would restart the containers again.
+  if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
+    warn "docker swarm init did not succeed: $(tail -n 1 -- "${SCRATCH}/output")"
+  fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
 }
@@ -2021,7 +2024,7 @@ close_manager_connections() {
 # usually killed. A clean shutdown spares it crash recovery, and lets Swarm's restart delay pass during phases 2 to 4.
 stop_database_containers() (
   local containers id
-  containers=$(docker ps --quiet --filter label=pgedge.component=postgres)
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
   for id in ${containers}; do stop_database_container "${id}" & done
   wait
 )
@@ -2105,7 +2108,7 @@ has_data_dir_among() {
 
 # Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
 stop_service() {
-  run docker service scale --detach "${SERVICE}=0"
+  run docker_retry service scale --detach "${SERVICE}=0"
   wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
   kill_containers
 }
@@ -2147,7 +2150,7 @@ probe_remote_hold() {
 set_recovery_mark() {
   local node
   node=$(get_docker_info .Swarm.NodeID)
-  run docker node update --availability active --label-add "plan.recovery=${RUN_DIR##*/}" "${node}"
+  run docker_retry node update --availability active --label-add "plan.recovery=${RUN_DIR##*/}" "${node}"
 }
 
 require_stack_source() {
@@ -2196,7 +2199,7 @@ create_swarm() {
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
-  run docker node update --availability drain "${node}"
+  run docker_retry node update --availability drain "${node}"
   run deploy_stack "${stack_file}"
   scale_down_hosts "${HOSTS[@]}"
   pin_service "${SERVICE}" "${node}"

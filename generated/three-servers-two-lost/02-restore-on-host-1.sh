@@ -826,7 +826,7 @@ require_etcd_tools() {
 
 # Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
 # this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker() {
+docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
   local output error deadline now reported=''
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
@@ -849,12 +849,12 @@ docker() {
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
-get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
 get_service_spec() {
   local service="$1" filter="$2"
-  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
 # Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.

@@ -107,17 +107,17 @@ start_restored_etcd() {
   require_only_voter
   clear_space_alarm
   # The snapshot may hold the ID of an earlier recovery, which returning hosts must not act on.
-  run etcdctl del plan-recovery
+  run etcdctl_timed del plan-recovery
 }
 
 # A full database is restored with its alarm, and the Control Plane would never start.
 clear_space_alarm() {
   local alarms
-  alarms=$(etcdctl alarm list)
+  alarms=$(etcdctl_timed alarm list)
   if [[ "${alarms}" == *NOSPACE* ]]; then
     info 'etcd had reached its quota: defragmenting it and disarming the alarm'
     run etcdctl_within "${DEADLINE_TRANSFER}" defrag
-    run etcdctl alarm disarm
+    run etcdctl_timed alarm disarm
   fi
 }
 
@@ -325,7 +325,7 @@ set_owner() {
   fi
 }
 
-etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
@@ -337,7 +337,8 @@ etcdctl_within() {
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
 # This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
@@ -907,7 +908,7 @@ require_etcd_tools() {
 
 # Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
 # this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker() {
+docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
   local output error deadline now reported=''
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
@@ -930,12 +931,12 @@ docker() {
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
-get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
 get_service_spec() {
   local service="$1" filter="$2"
-  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
 # Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.

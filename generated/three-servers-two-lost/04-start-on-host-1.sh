@@ -135,9 +135,9 @@ verify_restored_etcd() {
 publish_recovery() {
   record_database_state
   record_pins
-  if is_from_backup; then run etcdctl put plan-recovery/from-backup "${RECOVERY_ID}"; fi
+  if is_from_backup; then run etcdctl_timed put plan-recovery/from-backup "${RECOVERY_ID}"; fi
   open_gate
-  run etcdctl put plan-recovery "${RECOVERY_ID}"
+  run etcdctl_timed put plan-recovery "${RECOVERY_ID}"
 }
 
 # ---- functions
@@ -358,7 +358,7 @@ get_original_data_dir() {
   if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
 
-etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
@@ -370,7 +370,8 @@ etcdctl_within() {
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
 # This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
@@ -403,7 +404,7 @@ get_client_url() {
   if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
     echo "${CLIENT_URL_OF["${host}"]}"
   else
-    etcdctl member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
+    etcdctl_timed member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
   fi
 }
 
@@ -411,9 +412,9 @@ get_client_url() {
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
-  key=$(etcdctl get --keys-only "${suffix}") || return
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
   if [[ -z "${key}" ]]; then
-    key=$(etcdctl get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
 }
@@ -423,7 +424,7 @@ get_stored_value() {
   local key="$1"
   local root
   root=$(get_key_root) || return
-  etcdctl get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
 # Succeeds if the first argument equals one of the others.
@@ -1033,10 +1034,10 @@ record_database_state() {
 get_database_services() {
   local service_ids
   local -a services
-  service_ids=$(docker service ls --quiet --filter label=pgedge.database.id) || return
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
   if [[ -z "${service_ids}" ]]; then return 0; fi
   mapfile -t services <<<"${service_ids}"
-  docker service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
 
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
@@ -1056,7 +1057,7 @@ restore_database_services() {
   local databases database node_ids nodes
   databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   if [[ -z "${databases}" ]]; then return 0; fi
-  node_ids=$(docker node ls --quiet)
+  node_ids=$(docker_retry node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
   nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
     input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries')
@@ -1075,7 +1076,7 @@ repin_database_services() {
     | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
   if [[ -z "${changes}" ]]; then return 0; fi
   while read -r service old_constraint new_constraint; do
-    run docker service update --detach --no-resolve-image \
+    run docker_retry service update --detach --no-resolve-image \
       --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
   done <<<"${changes}"
 }
@@ -1086,7 +1087,7 @@ restore_database() {
   resources=$(get_database_resources "${database}") || die_unreadable "${database}"
   if [[ "${resources}" == '{}' ]]; then return 0; fi
   stopped=$(list_stopped_instances "${database}")
-  networks=$(docker network ls --format '{{.Name}}')
+  networks=$(docker_retry network ls --format '{{.Name}}')
   services=$(get_service_names)
   requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
   if [[ -z "${requests}" ]]; then return 0; fi
@@ -1135,7 +1136,7 @@ create_swarm_object() {
 
 # Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
 # this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker() {
+docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
   local output error deadline now reported=''
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
@@ -1158,14 +1159,14 @@ docker() {
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
-get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
-get_service_names() { docker service ls --format '{{.Name}}'; }
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
 get_service_spec() {
   local service="$1" filter="$2"
-  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
 # Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
@@ -1201,8 +1202,8 @@ hold_service() {
     if [[ -n "${mode}" ]]; then labels+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
   fi
   # Docker reads a mount as a CSV record.
-  run docker service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s "${labels[@]}" \
-    --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
+    "${labels[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
 # Prints nothing unless the service is held.
@@ -1227,7 +1228,7 @@ release_service() {
       changes+=(--env-rm PGEDGE_ETCD_MODE)
     fi
   fi
-  run docker service update "${changes[@]}" --detach "${service}"
+  run docker_retry service update "${changes[@]}" --detach "${service}"
 }
 
 # Prints those of the hosts that have a service. That of a removed host may have been deleted.

@@ -89,7 +89,7 @@ preflight() {
     require_no_other_learner
     report_old_cluster
   fi
-  BACKUP_RECOVERY_ID=$(etcdctl get --print-value-only plan-recovery/from-backup)
+  BACKUP_RECOVERY_ID=$(etcdctl_timed get --print-value-only plan-recovery/from-backup)
   require_renamable_data
   require_service_as_planned
   require_synchronized_clock
@@ -409,7 +409,7 @@ copy_atomically() {
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
-etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
@@ -421,7 +421,8 @@ etcdctl_within() {
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
 # This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
@@ -450,7 +451,7 @@ remove_stale_learner() {
   local host="$1"
   local ids id
   ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
-  for id in ${ids}; do run etcdctl member remove "${id}"; done
+  for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
 }
 
 report_fault_tolerance() {
@@ -466,9 +467,9 @@ report_fault_tolerance() {
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
-  key=$(etcdctl get --keys-only "${suffix}") || return
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
   if [[ -z "${key}" ]]; then
-    key=$(etcdctl get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
 }
@@ -478,7 +479,7 @@ get_stored_value() {
   local key="$1"
   local root
   root=$(get_key_root) || return
-  etcdctl get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
 # etcdctl has no exit status for this.
@@ -851,7 +852,7 @@ open_gate() {
 
 close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 
-get_published_recovery_id() { etcdctl get --print-value-only plan-recovery; }
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
 # Reading it also proves that the cluster accepts this host's certificate and password.
@@ -1074,10 +1075,10 @@ Verification will show the remedy"
 get_database_services() {
   local service_ids
   local -a services
-  service_ids=$(docker service ls --quiet --filter label=pgedge.database.id) || return
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
   if [[ -z "${service_ids}" ]]; then return 0; fi
   mapfile -t services <<<"${service_ids}"
-  docker service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
 
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
@@ -1097,7 +1098,7 @@ restore_database_services() {
   local databases database node_ids nodes
   databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   if [[ -z "${databases}" ]]; then return 0; fi
-  node_ids=$(docker node ls --quiet)
+  node_ids=$(docker_retry node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
   nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
     input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries')
@@ -1116,7 +1117,7 @@ repin_database_services() {
     | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
   if [[ -z "${changes}" ]]; then return 0; fi
   while read -r service old_constraint new_constraint; do
-    run docker service update --detach --no-resolve-image \
+    run docker_retry service update --detach --no-resolve-image \
       --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
   done <<<"${changes}"
 }
@@ -1127,7 +1128,7 @@ restore_database() {
   resources=$(get_database_resources "${database}") || die_unreadable "${database}"
   if [[ "${resources}" == '{}' ]]; then return 0; fi
   stopped=$(list_stopped_instances "${database}")
-  networks=$(docker network ls --format '{{.Name}}')
+  networks=$(docker_retry network ls --format '{{.Name}}')
   services=$(get_service_names)
   requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
   if [[ -z "${requests}" ]]; then return 0; fi
@@ -1176,7 +1177,7 @@ create_swarm_object() {
 
 # Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
 # this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker() {
+docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
   local output error deadline now reported=''
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
@@ -1200,20 +1201,20 @@ docker() {
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 # Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
-load_docker_info() { DOCKER_INFO=$(docker info --format '{{json .}}'); }
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
 
 get_docker_info() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
 }
 
-get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints the newest container of this host's service as JSON, or nothing if there is none.
 get_latest_container() {
   local id container
   for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
-    id=$(docker ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
     if [[ -z "${id}" ]]; then return; fi
     if container=$(docker_once inspect "${id}" 2>&1); then
       jq -c '.[0]' <<<"${container}"
@@ -1223,12 +1224,12 @@ get_latest_container() {
   die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
 }
 
-get_service_names() { docker service ls --format '{{.Name}}'; }
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
 get_service_spec() {
   local service="$1" filter="$2"
-  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
 # Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
@@ -1253,8 +1254,8 @@ hold_service() {
     if [[ -n "${mode}" ]]; then labels+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
   fi
   # Docker reads a mount as a CSV record.
-  run docker service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s "${labels[@]}" \
-    --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
+    "${labels[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
 # Prints nothing unless the service is held.
@@ -1341,7 +1342,7 @@ join_swarm() {
   jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
     '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
     <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
-  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker swarm leave --force; fi
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker_retry swarm leave --force; fi
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   if [[ -s "${SCRATCH}/output" ]]; then
@@ -1391,7 +1392,7 @@ pin_service() {
       changes+=(--constraint-rm "${constraint}")
     fi
   done <<<"${constraints}"
-  run docker service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
+  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
   if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
     run docker_once node demote "${old_node}" || true
     run docker_once node rm --force "${old_node}" || true

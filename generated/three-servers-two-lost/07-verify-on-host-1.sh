@@ -286,7 +286,7 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
@@ -298,7 +298,8 @@ etcdctl_within() {
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
 # This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
@@ -322,7 +323,7 @@ get_client_url() {
   if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
     echo "${CLIENT_URL_OF["${host}"]}"
   else
-    etcdctl member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
+    etcdctl_timed member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
   fi
 }
 
@@ -339,9 +340,9 @@ report_fault_tolerance() {
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
-  key=$(etcdctl get --keys-only "${suffix}") || return
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
   if [[ -z "${key}" ]]; then
-    key=$(etcdctl get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
 }
@@ -351,7 +352,7 @@ get_stored_value() {
   local key="$1"
   local root
   root=$(get_key_root) || return
-  etcdctl get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
 # etcdctl has no exit status for this.
@@ -673,7 +674,7 @@ exit_already_done() {
   exit 0
 }
 
-get_published_recovery_id() { etcdctl get --print-value-only plan-recovery; }
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
 # Reading it also proves that the cluster accepts this host's certificate and password.
@@ -851,7 +852,7 @@ list_stopped_instances() {
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
   local database="$1" database_file="$2"
-  etcdctl get --print-value-only "plan-recovery/removed/${database}" \
+  etcdctl_timed get --print-value-only "plan-recovery/removed/${database}" \
     | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
@@ -1150,10 +1151,10 @@ sample_databases() {
 get_database_services() {
   local service_ids
   local -a services
-  service_ids=$(docker service ls --quiet --filter label=pgedge.database.id) || return
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
   if [[ -z "${service_ids}" ]]; then return 0; fi
   mapfile -t services <<<"${service_ids}"
-  docker service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
 
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
@@ -1173,7 +1174,7 @@ restore_database_services() {
   local databases database node_ids nodes
   databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   if [[ -z "${databases}" ]]; then return 0; fi
-  node_ids=$(docker node ls --quiet)
+  node_ids=$(docker_retry node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
   nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
     input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries')
@@ -1192,7 +1193,7 @@ repin_database_services() {
     | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
   if [[ -z "${changes}" ]]; then return 0; fi
   while read -r service old_constraint new_constraint; do
-    run docker service update --detach --no-resolve-image \
+    run docker_retry service update --detach --no-resolve-image \
       --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
   done <<<"${changes}"
 }
@@ -1203,7 +1204,7 @@ restore_database() {
   resources=$(get_database_resources "${database}") || die_unreadable "${database}"
   if [[ "${resources}" == '{}' ]]; then return 0; fi
   stopped=$(list_stopped_instances "${database}")
-  networks=$(docker network ls --format '{{.Name}}')
+  networks=$(docker_retry network ls --format '{{.Name}}')
   services=$(get_service_names)
   requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
   if [[ -z "${requests}" ]]; then return 0; fi
@@ -1252,7 +1253,7 @@ create_swarm_object() {
 
 # Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
 # this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker() {
+docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
   local output error deadline now reported=''
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
@@ -1275,12 +1276,12 @@ docker() {
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
-get_service_names() { docker service ls --format '{{.Name}}'; }
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
 get_service_spec() {
   local service="$1" filter="$2"
-  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
 probe_swarm_leader() {
@@ -1316,7 +1317,7 @@ release_service() {
       changes+=(--env-rm PGEDGE_ETCD_MODE)
     fi
   fi
-  run docker service update "${changes[@]}" --detach "${service}"
+  run docker_retry service update "${changes[@]}" --detach "${service}"
 }
 
 # Prints those of the hosts that have a service. That of a removed host may have been deleted.
@@ -1348,7 +1349,7 @@ probe_service_node() {
 
 get_running_task() {
   local service="$1"
-  docker service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
+  docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
 }
 
 # Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A held server is
@@ -1423,8 +1424,8 @@ require_service_manager() { require_commands 'docker'; }
 # This includes the mark of a recovery host that was itself lost.
 clear_recovery_mark() {
   local nodes node
-  nodes=$(docker node ls --quiet --filter node.label=plan.recovery)
-  for node in ${nodes}; do run docker node update --label-rm plan.recovery "${node}"; done
+  nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
+  for node in ${nodes}; do run docker_retry node update --label-rm plan.recovery "${node}"; done
 }
 
 get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }

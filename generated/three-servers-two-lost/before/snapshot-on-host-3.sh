@@ -130,7 +130,7 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
@@ -142,7 +142,8 @@ etcdctl_within() {
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
 # This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }

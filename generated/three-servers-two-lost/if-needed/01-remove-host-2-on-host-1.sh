@@ -169,7 +169,7 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
@@ -181,7 +181,8 @@ etcdctl_within() {
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
 # This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
@@ -197,9 +198,9 @@ get_members_of() {
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
-  key=$(etcdctl get --keys-only "${suffix}") || return
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
   if [[ -z "${key}" ]]; then
-    key=$(etcdctl get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
 }
@@ -209,7 +210,7 @@ get_stored_value() {
   local key="$1"
   local root
   root=$(get_key_root) || return
-  etcdctl get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
 # etcdctl has no exit status for this.
@@ -386,7 +387,7 @@ exit_already_done() {
   exit 0
 }
 
-get_published_recovery_id() { etcdctl get --print-value-only plan-recovery; }
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
 # Reading it also proves that the cluster accepts this host's certificate and password.
@@ -551,7 +552,7 @@ list_lost_instances() {
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
   local database="$1" database_file="$2"
-  etcdctl get --print-value-only "plan-recovery/removed/${database}" \
+  etcdctl_timed get --print-value-only "plan-recovery/removed/${database}" \
     | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
@@ -559,7 +560,7 @@ get_removal_record() {
 # Stores the record that is on standard input.
 put_removal_record() {
   local database="$1"
-  run etcdctl put "plan-recovery/removed/${database}"
+  run etcdctl_timed put "plan-recovery/removed/${database}"
 }
 
 # Prints the directory in memory where load_databases keeps a database's files.
@@ -670,7 +671,7 @@ release_database() {
   local entry root
   entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
   root=$(get_key_root)
-  run etcdctl put "${root}/databases/${database}" <<<"${entry}"
+  run etcdctl_timed put "${root}/databases/${database}" <<<"${entry}"
 }
 
 # Sends a request, and prints the id of the task that it starts, if any.
@@ -780,7 +781,7 @@ forget_instance_resources() {
     |= with_entries(select(.key | test("[.](network|job|patroni_cluster)$")))')
   if [[ -z "${stored}" ]]; then return 0; fi
   root=$(get_key_root)
-  run etcdctl put "${root}/resource_state/${database}" <<<"${stored}"
+  run etcdctl_timed put "${root}/resource_state/${database}" <<<"${stored}"
 }
 
 # Prints a database's state, absent or unknown.
@@ -1103,15 +1104,15 @@ remove_host_entry() {
   wait_for "${DEADLINE_TASK}" "${host} to leave the host list" absent probe_host_entry "${host}"
   member_ids=$(get_members_of "${host}" | awk '{ print $1 }')
   for member_id in ${member_ids}; do
-    run etcdctl member remove "${member_id}"
+    run etcdctl_timed member remove "${member_id}"
   done
 }
 
 remove_database_services() {
   local database="$1"
   local service_ids service_id
-  service_ids=$(docker service ls --quiet --filter "label=pgedge.database.id=${database}")
-  for service_id in ${service_ids}; do run docker service rm "${service_id}"; done
+  service_ids=$(docker_retry service ls --quiet --filter "label=pgedge.database.id=${database}")
+  for service_id in ${service_ids}; do run docker_retry service rm "${service_id}"; done
 }
 
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
@@ -1127,7 +1128,7 @@ query_instance() {
     <<<"${resources}") || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  containers=$(docker ps --quiet --filter label=pgedge.component=postgres \
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
   if [[ -n "${containers}" ]]; then
     docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
@@ -1142,8 +1143,8 @@ run_beside_instance() {
   local instance="$1" program="$2" arguments=("${@:3}")
   local service='plan-recovery-query' instance_service option_lines status=0
   local -a options
-  instance_service=$(docker service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
     | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
       (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
         | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
@@ -1151,11 +1152,11 @@ run_beside_instance() {
   mapfile -t options <<<"${option_lines}"
 
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
-  docker service create --detach --name "${service}" --no-resolve-image --no-healthcheck --restart-condition none \
-    --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" || status=$?
-  docker service rm "${service}" >/dev/null
+  docker_retry service rm "${service}" >/dev/null
   return "${status}"
 }
 
@@ -1168,7 +1169,7 @@ probe_service_task() {
 
 # Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
 # this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker() {
+docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
   local output error deadline now reported=''
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
@@ -1191,12 +1192,12 @@ docker() {
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
-get_service_names() { docker service ls --format '{{.Name}}'; }
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
 get_service_spec() {
   local service="$1" filter="$2"
-  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
 # Prints nothing unless the service is held.
@@ -1221,7 +1222,7 @@ release_service() {
       changes+=(--env-rm PGEDGE_ETCD_MODE)
     fi
   fi
-  run docker service update "${changes[@]}" --detach "${service}"
+  run docker_retry service update "${changes[@]}" --detach "${service}"
 }
 
 require_service_manager() { require_commands 'docker'; }

@@ -150,7 +150,7 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-etcdctl() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
@@ -162,7 +162,8 @@ etcdctl_within() {
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
 # This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  etcdctl member list | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
@@ -171,9 +172,9 @@ get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
-  key=$(etcdctl get --keys-only "${suffix}") || return
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
   if [[ -z "${key}" ]]; then
-    key=$(etcdctl get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
 }
@@ -183,7 +184,7 @@ get_stored_value() {
   local key="$1"
   local root
   root=$(get_key_root) || return
-  etcdctl get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
 # etcdctl has no exit status for this.
@@ -361,7 +362,7 @@ exit_already_done() {
   exit 0
 }
 
-get_published_recovery_id() { etcdctl get --print-value-only plan-recovery; }
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
 # Reading it also proves that the cluster accepts this host's certificate and password.
@@ -539,7 +540,7 @@ list_stopped_instances() {
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
   local database="$1" database_file="$2"
-  etcdctl get --print-value-only "plan-recovery/removed/${database}" \
+  etcdctl_timed get --print-value-only "plan-recovery/removed/${database}" \
     | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
@@ -547,7 +548,7 @@ get_removal_record() {
 # Stores the record that is on standard input.
 put_removal_record() {
   local database="$1"
-  run etcdctl put "plan-recovery/removed/${database}"
+  run etcdctl_timed put "plan-recovery/removed/${database}"
 }
 
 # Prints the directory in memory where load_databases keeps a database's files.
@@ -650,7 +651,7 @@ release_database() {
   local entry root
   entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
   root=$(get_key_root)
-  run etcdctl put "${root}/databases/${database}" <<<"${entry}"
+  run etcdctl_timed put "${root}/databases/${database}" <<<"${entry}"
 }
 
 # Sends a request, and prints the id of the task that it starts, if any.
@@ -1356,10 +1357,10 @@ sample_databases() {
 get_database_services() {
   local service_ids
   local -a services
-  service_ids=$(docker service ls --quiet --filter label=pgedge.database.id) || return
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
   if [[ -z "${service_ids}" ]]; then return 0; fi
   mapfile -t services <<<"${service_ids}"
-  docker service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
 
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
@@ -1386,7 +1387,7 @@ query_instance() {
     <<<"${resources}") || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  containers=$(docker ps --quiet --filter label=pgedge.component=postgres \
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
   if [[ -n "${containers}" ]]; then
     docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
@@ -1401,8 +1402,8 @@ run_beside_instance() {
   local instance="$1" program="$2" arguments=("${@:3}")
   local service='plan-recovery-query' instance_service option_lines status=0
   local -a options
-  instance_service=$(docker service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
     | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
       (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
         | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
@@ -1410,11 +1411,11 @@ run_beside_instance() {
   mapfile -t options <<<"${option_lines}"
 
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
-  docker service create --detach --name "${service}" --no-resolve-image --no-healthcheck --restart-condition none \
-    --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" || status=$?
-  docker service rm "${service}" >/dev/null
+  docker_retry service rm "${service}" >/dev/null
   return "${status}"
 }
 
@@ -1427,7 +1428,7 @@ probe_service_task() {
 
 # Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
 # this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker() {
+docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
   local output error deadline now reported=''
   deadline=$(($(get_uptime) + DEADLINE_SWARM))

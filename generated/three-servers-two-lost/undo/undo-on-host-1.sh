@@ -506,7 +506,7 @@ require_commands() {
 
 # Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
 # this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker() {
+docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
   local output error deadline now reported=''
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
@@ -529,14 +529,14 @@ docker() {
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
-get_containers() { docker ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
-get_service_names() { docker service ls --format '{{.Name}}'; }
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
 get_service_spec() {
   local service="$1" filter="$2"
-  docker service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
 probe_swarm_leader() {
@@ -572,7 +572,7 @@ release_service() {
       changes+=(--env-rm PGEDGE_ETCD_MODE)
     fi
   fi
-  run docker service update "${changes[@]}" --detach "${service}"
+  run docker_retry service update "${changes[@]}" --detach "${service}"
 }
 
 release_other_servers() {
@@ -593,7 +593,7 @@ get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
 # Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
 stop_service() {
-  run docker service scale --detach "${SERVICE}=0"
+  run docker_retry service scale --detach "${SERVICE}=0"
   wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
   kill_containers
 }
@@ -629,8 +629,8 @@ retire_service() {
 # This includes the mark of a recovery host that was itself lost.
 clear_recovery_mark() {
   local nodes node
-  nodes=$(docker node ls --quiet --filter node.label=plan.recovery)
-  for node in ${nodes}; do run docker node update --label-rm plan.recovery "${node}"; done
+  nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
+  for node in ${nodes}; do run docker_retry node update --label-rm plan.recovery "${node}"; done
 }
 
 # ---- runtime: the same in every script
