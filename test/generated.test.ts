@@ -74,7 +74,7 @@ test('every script passes bash -n', async () => {
     bundles,
     everyScript.map(({ path }) => path),
   );
-  expect(found).toEqual([]);
+  expect(found).toEqual({ ok: true, findings: [] });
 });
 
 test('every function a script calls is defined in it', () => {

@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import type { CheckResult, Checks } from '../check/check.ts';
 import type { Linter } from '../check/shellcheck.ts';
 import { createDiagnostic, type Diagnostic, hasErrors } from '../diagnostics/diagnostic.ts';
+import { type Report, reportCannotRun, reportProblems } from '../diagnostics/result.ts';
 import { isRecoveryScript } from '../emit/parts.ts';
 import { asRecord } from '../io/json.ts';
 import { getErrorCode, getErrorMessage, isSystemError } from '../io/read.ts';
@@ -25,14 +26,7 @@ export interface Destination {
   readonly diff?: boolean;
 }
 
-/** `exit` is 0 on success, 1 if problems were found and 2 if the command could not run. */
-export interface Delivery {
-  readonly exit: 0 | 1 | 2;
-  readonly diagnostics: readonly Diagnostic[];
-  readonly delivered: DeliveredBundle | null;
-  /** The differences as a unified diff, if they were asked for. */
-  readonly diff?: string;
-}
+type Delivery = Report<DeliveredBundle>;
 
 export interface DeliveredBundle {
   readonly directory: string;
@@ -55,6 +49,9 @@ export async function deliverBundle(
   destination: Destination,
   checks: Checks,
 ): Promise<Delivery> {
+  const lintProblem = await checkLintOptions(checks);
+  if (lintProblem !== null) return reportCannotRun([lintProblem]);
+  checks.progress('Writing the bundle');
   try {
     return destination.compareOnly
       ? await compareWithExisting(files, destination)
@@ -63,6 +60,12 @@ export async function deliverBundle(
     if (!isSystemError(error)) throw error;
     return reportSystemError(destination, error);
   }
+}
+
+/** Fails early on an unusable --shellcheck. */
+async function checkLintOptions(checks: Checks): Promise<Diagnostic | null> {
+  if (!checks.enabled || checks.shellcheck === null) return null;
+  return (await import('../check/check.ts')).checkShellcheckOption(checks.shellcheck);
 }
 
 async function compareWithExisting(
@@ -76,7 +79,7 @@ async function compareWithExisting(
   const shown = unified === null ? {} : { diff: unified.text() };
   if (differences.length > 0) {
     const older = checkRelease(directory);
-    return { ...failed(1, older === null ? differences : [older]), ...shown };
+    return { ...reportProblems(older === null ? differences : [older]), ...shown };
   }
   const lint = {
     found: false,
@@ -84,8 +87,8 @@ async function compareWithExisting(
   } as const;
   const absent = [...new Set(elsewhere.values())];
   const unwritten = { state: 'same', replaced: null, linted: false, lint } as const;
-  const delivered = { directory, ...counted.count(), ...unwritten, absent };
-  return { exit: 0, diagnostics: [], delivered, ...shown };
+  const result = { directory, ...counted.count(), ...unwritten, absent };
+  return { exit: 0, diagnostics: [], result, ...shown };
 }
 
 /** Every file differs between releases, so report the cause once. */
@@ -104,7 +107,7 @@ function checkRelease(directory: string): Diagnostic | null {
 
 async function writeBundle(files: Contents, directory: string, checks: Checks): Promise<Delivery> {
   const problem = checkDestination(directory);
-  if (problem !== null) return failed(2, [problem]);
+  if (problem !== null) return reportCannotRun([problem]);
   const staging = openStagingArea(resolve(directory));
   try {
     const counted = countFiles(files);
@@ -112,13 +115,13 @@ async function writeBundle(files: Contents, directory: string, checks: Checks): 
     const { linter, linted, diagnostics } = await check(staging, paths, checks);
     if (hasErrors(diagnostics)) {
       const isToolMissing = diagnostics.some(({ code }) => code === 'CHK011' || code === 'CHK012');
-      return failed(isToolMissing ? 2 : 1, diagnostics);
+      return isToolMissing ? reportCannotRun(diagnostics) : reportProblems(diagnostics);
     }
     // The destination may have changed while ShellCheck was running.
     const late = checkDestination(directory);
-    if (late !== null) return failed(2, [late]);
+    if (late !== null) return reportCannotRun([late]);
     const published = publishBundle(staging.fresh, resolve(directory));
-    const delivered = {
+    const result = {
       directory,
       ...published,
       ...counted.count(),
@@ -126,7 +129,7 @@ async function writeBundle(files: Contents, directory: string, checks: Checks): 
       linted,
       lint: linter,
     };
-    return { exit: 0, diagnostics, delivered };
+    return { exit: 0, diagnostics, result };
   } finally {
     staging.close();
   }
@@ -171,10 +174,6 @@ function countFiles(
   return { files: passing(), count: () => ({ files: all, scripts, manifest }) };
 }
 
-function failed(exit: 1 | 2, diagnostics: readonly Diagnostic[]): Delivery {
-  return { exit, diagnostics, delivered: null };
-}
-
 function reportSystemError({ directory, compareOnly }: Destination, error: unknown): Delivery {
   const mount = ['EBUSY', 'EXDEV'].includes(getErrorCode(error));
   const found = createDiagnostic(compareOnly ? 'BUN001' : mount ? 'BUN016' : 'BUN005', directory, {
@@ -184,5 +183,5 @@ function reportSystemError({ directory, compareOnly }: Destination, error: unkno
       ? 'If this is a mount point, pass a subdirectory to --out.'
       : 'Fix the error above, or choose a different directory.',
   });
-  return failed(2, [found]);
+  return reportCannotRun([found]);
 }

@@ -2,6 +2,7 @@
 
 import { which } from 'zx/core';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
 import { runProcess } from '../io/process.ts';
 
 const concurrency = 4;
@@ -10,21 +11,20 @@ const timeoutMs = 60_000;
 /** The oldest bash that the scripts support. macOS ships 3.2. */
 const minVersion = '4.4';
 
-/**
- * Returns the syntax errors, or the reason for skipping the check: an old bash rejects valid
- * scripts.
- */
+/** Lists the syntax errors. Fails on an old bash, which would reject valid scripts. */
 export async function checkSyntax(
   directory: string,
   paths: readonly string[],
-): Promise<readonly Diagnostic[] | string> {
+): Promise<Result<{ findings: readonly Diagnostic[] }, Reason>> {
   const bash = await which('bash', { nothrow: true });
-  if (bash === null) return [noBash()];
+  if (bash === null) return { ok: true, findings: [noBash()] };
   const options = { cwd: directory, timeoutMs };
   const { stdout } = await runProcess(bash, ['-c', 'echo "$BASH_VERSION"'], options);
   const version = /^\d+\.\d+/u.exec(stdout)?.[0] ?? 'unknown';
   if (version.localeCompare(minVersion, 'en', { numeric: true }) < 0) {
-    return `skipped "bash -n": found bash ${version}, but the scripts require ${minVersion} or newer`;
+    return failBecause(
+      `skipped "bash -n": found bash ${version}, but the scripts require ${minVersion} or newer`,
+    );
   }
   const findings: Diagnostic[] = [];
   for (let next = 0; next < paths.length; next += concurrency) {
@@ -34,7 +34,7 @@ export async function checkSyntax(
     });
     findings.push(...(await Promise.all(some)).flat());
   }
-  return findings;
+  return { ok: true, findings };
 }
 
 function finding(path: string, what: string): Diagnostic {

@@ -2,7 +2,7 @@
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { checkSyntax } from './bash.ts';
-import { findShellcheckProblem } from './find-shellcheck.ts';
+import { resolveShellcheck } from './find-shellcheck.ts';
 import { readDistinctScripts } from './shapes.ts';
 import { type Linter, lintScripts } from './shellcheck.ts';
 
@@ -12,6 +12,8 @@ export interface Checks {
   readonly shellcheck: string | null;
   readonly required: boolean;
   readonly progress: (doing: string) => void;
+  /** Prints a line that stays, whether or not there is a terminal. */
+  readonly announce?: (line: string) => void;
 }
 
 export interface CheckResult {
@@ -35,21 +37,22 @@ export async function checkScripts(
     ...(checks.tempDir === undefined ? {} : { tempDir: checks.tempDir }),
     isRequired: checks.required,
     progress: checks.progress,
+    announce: checks.announce,
   });
   // When ShellCheck is optional, the NOT LINTED line is the only report.
   const isMissing = !linter.found && (checks.required || checks.shellcheck !== null);
   const missing = isMissing ? [notFound(checks.shellcheck, linter.because)] : [];
   return {
-    linter: typeof syntax === 'string' ? { ...linter, unchecked: syntax } : linter,
+    linter: syntax.ok ? linter : { ...linter, unchecked: syntax.reason },
     linted: linter.found,
-    diagnostics: [...(typeof syntax === 'string' ? [] : syntax), ...findings, ...missing],
+    diagnostics: [...(syntax.ok ? syntax.findings : []), ...findings, ...missing],
   };
 }
 
 /** Rejects an unusable --shellcheck before any work is done. */
 export async function checkShellcheckOption(shellcheck: string): Promise<Diagnostic | null> {
-  const because = await findShellcheckProblem(shellcheck);
-  return because === null ? null : notFound(shellcheck, because);
+  const resolved = await resolveShellcheck(shellcheck);
+  return resolved.ok ? null : notFound(shellcheck, resolved.reason);
 }
 
 function notFound(given: string | null, because: string): Diagnostic {

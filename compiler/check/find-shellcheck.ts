@@ -13,6 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
 import { runProcess } from '../io/process.ts';
 
 export interface Tool {
@@ -29,38 +30,49 @@ const minVersion = [0, 8] as const;
 
 const startLimit = 30_000;
 
+export interface DownloadOptions {
+  /** Whether to wait for a slow download. */
+  readonly isRequired?: boolean;
+  /** Tells the user about the download before it starts. */
+  readonly announce?: ((line: string) => void) | undefined;
+}
+
 /** Returns a working ShellCheck, or the reasons why none was found. */
 export async function findShellcheck(
   given: string | null,
-  isRequired = false,
-): Promise<Tool | string> {
-  const reasons: string[] = [];
-  for (const candidate of await listCandidates(given)) {
-    const tool = typeof candidate === 'string' ? candidate : await probeVersion(candidate);
-    if (typeof tool !== 'string') return tool;
-    reasons.push(tool);
+  options: DownloadOptions = {},
+): Promise<Result<{ tool: Tool }, Reason>> {
+  if (given !== null) {
+    const resolved = await resolveShellcheck(given);
+    return resolved.ok ? probeVersion(resolved.candidate) : resolved;
   }
-  if (given !== null) return reasons.join('; ');
-  const downloaded = await download(isRequired);
-  if (downloaded !== null) return downloaded;
+  const reasons: string[] = [];
+  for (const candidate of await listInstalled()) {
+    const probed = await probeVersion(candidate);
+    if (probed.ok) return probed;
+    reasons.push(probed.reason);
+  }
+  const tool = await download(options);
+  if (tool !== null) return { ok: true, tool };
   reasons.push('ShellCheck is not installed and could not be downloaded');
-  return `${reasons.join('; ')} (see "plan explain CHK010")`;
+  return failBecause(`${reasons.join('; ')} (see "plan explain CHK010")`);
 }
 
 /**
  * Has the npm wrapper download ShellCheck. That hangs behind a firewall, so an optional download
  * gets 5 seconds, once a day.
  */
-async function download(isRequired: boolean): Promise<Tool | null> {
+async function download({ isRequired = false, announce }: DownloadOptions): Promise<Tool | null> {
   const folder = wrapperFolder();
   if (folder === null) return null;
   const failed = join(tmpdir(), `plan-no-shellcheck-${process.getuid?.()}`);
   const { mtimeMs: last = 0 } = statSync(failed, { throwIfNoEntry: false }) ?? {};
   if (!isRequired && Date.now() - last < 86_400_000) return null;
+  announce?.('ShellCheck is not installed; downloading it from github.com (--no-lint skips this)');
   const args = [join(folder, 'shellcheck.js'), '--version'];
   await runProcess(process.execPath, args, { cwd: folder, timeoutMs: isRequired ? 60_000 : 5_000 });
-  const tool = await probeVersion(npmCandidate(folder));
-  if (typeof tool !== 'string') return tool;
+  const probed = await probeVersion(npmCandidate(folder));
+  if (probed.ok) return probed.tool;
   try {
     rmSync(failed, { force: true });
     closeSync(openSync(failed, 'wx'));
@@ -70,21 +82,19 @@ async function download(isRequired: boolean): Promise<Tool | null> {
   return null;
 }
 
-/** Returns why the given ShellCheck cannot be executed, or null. Does not run it. */
-export async function findShellcheckProblem(given: string): Promise<string | null> {
-  const [found] = await listCandidates(given);
-  return typeof found === 'string' ? found : null;
+/** Finds the value of --shellcheck, a path or a name on the PATH, without running it. */
+export async function resolveShellcheck(
+  given: string,
+): Promise<Result<{ candidate: Candidate }, Reason>> {
+  const { which } = await import('zx/core');
+  const path = given.includes('/') ? resolve(given) : await which(given, { nothrow: true });
+  const problem = path === null ? 'it is not on the PATH' : findExecutableProblem(path);
+  if (path === null || problem !== null) return failBecause(`${given}: ${problem}`);
+  return { ok: true, candidate: { from: given, command: path } };
 }
 
-/** Paths resolve against the working directory, and bare names against the PATH. */
-async function listCandidates(given: string | null): Promise<readonly (Candidate | string)[]> {
+async function listInstalled(): Promise<readonly Candidate[]> {
   const { which } = await import('zx/core');
-  if (given !== null) {
-    const path = given.includes('/') ? resolve(given) : await which(given, { nothrow: true });
-    const problem = path === null ? 'it is not on the PATH' : findExecutableProblem(path);
-    if (path === null || problem !== null) return [`${given}: ${problem}`];
-    return [{ from: given, command: path }];
-  }
   const onPath = (await which('shellcheck', { all: true, nothrow: true })) ?? [];
   // npm puts its wrapper on the PATH under the same name. It is used last.
   const system = onPath.filter((path) => !realpathSync(path).endsWith('.js'));
@@ -122,7 +132,7 @@ function wrapperFolder(): string | null {
   }
 }
 
-async function probeVersion(candidate: Candidate): Promise<Tool | string> {
+async function probeVersion(candidate: Candidate): Promise<Result<{ tool: Tool }, Reason>> {
   const { from, command } = candidate;
   const output = await runProcess(command, ['--version'], {
     cwd: dirname(command),
@@ -130,11 +140,13 @@ async function probeVersion(candidate: Candidate): Promise<Tool | string> {
   });
   const version = /^version: (.+)$/mu.exec(output.stdout)?.[1];
   if (version === undefined) {
-    return `${from}: ${output.failure ?? output.firstLine ?? 'it does not print a version'}`;
+    return failBecause(
+      `${from}: ${output.failure ?? output.firstLine ?? 'it does not print a version'}`,
+    );
   }
   const [major = 0, minor = 0] = version.split('.').map(Number);
   if (major < minVersion[0] || (major === minVersion[0] && minor < minVersion[1])) {
-    return `${from}: version ${version} is older than ${minVersion.join('.')}`;
+    return failBecause(`${from}: version ${version} is older than ${minVersion.join('.')}`);
   }
-  return { ...candidate, version };
+  return { ok: true, tool: { ...candidate, version } };
 }

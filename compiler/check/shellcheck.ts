@@ -5,8 +5,9 @@ import { availableParallelism, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import * as z from 'zod';
 import { createDiagnostic, type Diagnostic, sortDiagnostics } from '../diagnostics/diagnostic.ts';
+import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
 import { runProcess } from '../io/process.ts';
-import { findShellcheck, type Tool } from './find-shellcheck.ts';
+import { type DownloadOptions, findShellcheck, type Tool } from './find-shellcheck.ts';
 import { keepGeneratedSection, readDistinctScripts, type ScriptText } from './shapes.ts';
 
 /** The ShellCheck that was used, or why there is none. */
@@ -23,7 +24,7 @@ export interface LintResult {
   readonly findings: readonly Diagnostic[];
 }
 
-export interface LintOptions {
+export interface LintOptions extends DownloadOptions {
   /** The value of --shellcheck. If null, the PATH is tried, then the npm wrapper. */
   readonly given: string | null;
   /** Also lint the shared functions. They do not depend on the inventory, so only tests set this. */
@@ -32,8 +33,6 @@ export interface LintOptions {
   readonly tempDir?: string;
   /** Timeout per ShellCheck process, in milliseconds. */
   readonly limit?: number;
-  /** Whether to wait for a slow download. */
-  readonly isRequired?: boolean;
   readonly progress?: (doing: string) => void;
 }
 
@@ -46,13 +45,14 @@ export async function lintScripts(
     complete = false,
     tempDir: base = tmpdir(),
     limit = 180_000,
-    isRequired = false,
     progress = () => {},
+    ...download
   }: LintOptions,
 ): Promise<LintResult> {
   progress('Looking for ShellCheck');
-  const tool = await findShellcheck(given, isRequired);
-  if (typeof tool === 'string') return { linter: { found: false, because: tool }, findings: [] };
+  const search = await findShellcheck(given, download);
+  if (!search.ok) return { linter: { found: false, because: search.reason }, findings: [] };
+  const { tool } = search;
   const { from, version } = tool;
   const distinct = readDistinctScripts(directory, paths);
   const scripts = complete ? distinct : distinct.map(keepGeneratedSection);
@@ -69,16 +69,16 @@ export async function lintScripts(
       progress(`Linting with ShellCheck ${version}: ${done} of ${scripts.length} distinct scripts`);
     };
     count(0);
-    const findings = await inParallel(splitIntoBatches(scripts), async (batch) => {
+    const linted = await lintInParallel(splitIntoBatches(scripts), async (batch) => {
       const found = await runShellcheck(tool, tempDir, batch, limit);
-      if (typeof found !== 'string') count(batch.length);
+      if (found.ok) count(batch.length);
       return found;
     });
-    if (typeof findings === 'string') {
-      return { linter: { found: false, because: `${from}: ${findings}` }, findings: [] };
+    if (!linted.ok) {
+      return { linter: { found: false, because: `${from}: ${linted.reason}` }, findings: [] };
     }
     const linter = { found: true, from, version } as const;
-    return { linter, findings: sortDiagnostics(findings.flat()) };
+    return { linter, findings: sortDiagnostics(linted.findings) };
   } finally {
     rmSync(tempDir, { recursive: true, force: true });
   }
@@ -101,25 +101,24 @@ function splitIntoBatches(scripts: readonly ScriptText[]): readonly (readonly st
   return all;
 }
 
-/** Runs one task per processor and stops at the first failure, which is a string. */
-async function inParallel<Item, Result>(
-  items: readonly Item[],
-  work: (item: Item) => Promise<Result | string>,
-): Promise<readonly Result[] | string> {
-  const results: Result[] = [];
-  let failure: string | null = null;
-  let next = 0;
-  const worker = async () => {
-    while (next < items.length && failure === null) {
-      const item = items[next] as Item;
-      next += 1;
-      const result = await work(item);
-      if (typeof result !== 'string') results.push(result);
-      else failure ??= result;
+type Findings = Result<{ findings: readonly Diagnostic[] }, Reason>;
+
+/** Lints one batch per processor at a time, and stops at the first failure. */
+async function lintInParallel(
+  batches: readonly (readonly string[])[],
+  lint: (batch: readonly string[]) => Promise<Findings>,
+): Promise<Findings> {
+  const results: Findings[] = [];
+  const queue = batches.values();
+  const work = async () => {
+    for (const batch of queue) {
+      if (results.some(({ ok }) => !ok)) return;
+      results.push(await lint(batch));
     }
   };
-  await Promise.all(Array.from({ length: availableParallelism() }, worker));
-  return failure ?? results;
+  await Promise.all(Array.from({ length: availableParallelism() }, work));
+  const findings = results.flatMap((result) => (result.ok ? result.findings : []));
+  return results.find(({ ok }) => !ok) ?? { ok: true, findings };
 }
 
 /** ShellCheck's json1 output. */
@@ -138,23 +137,23 @@ const outputSchema = z.object({
   ),
 });
 
-/** Returns the findings, or the reason why ShellCheck failed. */
 async function runShellcheck(
   tool: Tool,
   directory: string,
   paths: readonly string[],
   limit: number,
-): Promise<readonly Diagnostic[] | string> {
+): Promise<Findings> {
   const args = ['--norc', '--format=json1', '--severity=style', '--', ...paths];
   const ran = await runProcess(tool.command, args, { cwd: directory, timeoutMs: limit });
   const { stdout, failure, status } = ran;
   // ShellCheck exits with 1 for findings and with higher statuses for its own errors.
   if (failure !== null || status === null || status > 1) {
-    return failure ?? `exited with status ${status}: ${ran.firstLine ?? 'no output'}`;
+    return failBecause(failure ?? `exited with status ${status}: ${ran.firstLine ?? 'no output'}`);
   }
   const comments = parseComments(stdout);
-  if (comments === null) return `its result cannot be read: ${ran.firstLine ?? 'no output'}`;
-  return comments.map((comment) => {
+  if (comments === null)
+    return failBecause(`its result cannot be read: ${ran.firstLine ?? 'no output'}`);
+  const findings = comments.map((comment) => {
     const { file, line, column, endLine, endColumn } = comment;
     const end = endLine === line && endColumn !== undefined ? endColumn : column;
     return createDiagnostic(
@@ -167,6 +166,7 @@ async function runShellcheck(
       },
     );
   });
+  return { ok: true, findings };
 }
 
 function parseComments(stdout: string): z.output<typeof outputSchema>['comments'] | null {

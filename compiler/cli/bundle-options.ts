@@ -10,7 +10,7 @@ import type { CompileResult } from '../pipeline/compile.ts';
 import { pluralize } from '../text/pluralize.ts';
 import { parseSingleValue } from './inventory-options.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
-import { progressLine } from './progress.ts';
+import { type ProgressLine, progressLine } from './progress.ts';
 
 export interface CheckOptions extends OutputOptions {
   readonly shellcheck?: string;
@@ -31,12 +31,16 @@ export function checkOptions(command: Command): Command {
     );
 }
 
-function resolveChecks(options: CheckOptions, progress: Checks['progress']): Checks {
+function resolveChecks(options: CheckOptions, line: ProgressLine): Checks {
   return {
     enabled: options.lint,
     shellcheck: options.shellcheck ?? null,
     required: options.requireShellcheck === true || options.strict === true,
-    progress,
+    progress: line.show,
+    announce: (text) => {
+      line.clear();
+      process.stderr.write(`${text}\n`);
+    },
   };
 }
 
@@ -56,7 +60,7 @@ export async function withProgress<Made>(
 ): Promise<Made> {
   const line = progressLine();
   try {
-    return await make(resolveChecks(options, line.show));
+    return await make(resolveChecks(options, line));
   } finally {
     line.clear();
   }

@@ -72,7 +72,7 @@ async function explainPlan(file: string, options: OutputOptions): Promise<void> 
   const { readPlanFile } = await import('../pipeline/compile.ts');
   const read = await readPlanFile(file);
   if (!read.ok) {
-    await printReport(read.outcome, options);
+    await printReport(read.report, options);
     return;
   }
   const [{ buildGuideRows }, { loadTemplates }] = await Promise.all([

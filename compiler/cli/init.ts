@@ -4,7 +4,7 @@ import { Command, Option } from 'commander';
 import type { Access } from '../init/api.ts';
 import type { Written } from '../init/init.ts';
 import { omitUndefined } from '../io/json.ts';
-import { readInput } from '../io/read.ts';
+import { readInputText } from '../io/read.ts';
 import { getVersion } from '../package/version.ts';
 import { escapeInvisible } from '../text/characters.ts';
 import { pluralize } from '../text/pluralize.ts';
@@ -151,9 +151,9 @@ async function parseApiAccess(
 }
 
 async function readPemFile(file: string, command: Command): Promise<string> {
-  const text = await readInput(file);
-  if (typeof text !== 'string') exitWithUsage(command, text.what);
-  if (text.includes('-----BEGIN ')) return text;
+  const input = await readInputText(file);
+  if (!input.ok) exitWithUsage(command, input.diagnostics.map(({ what }) => what).join('; '));
+  if (input.text.includes('-----BEGIN ')) return input.text;
   return exitWithUsage(command, `${file} is not in PEM (it has no line -----BEGIN ...-----)`);
 }
 

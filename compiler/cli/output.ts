@@ -2,6 +2,7 @@
 
 import { type Command, Option } from 'commander';
 import { type Diagnostic, limitDiagnostics } from '../diagnostics/diagnostic.ts';
+import type { Report } from '../diagnostics/result.ts';
 import { escapeInvisible } from '../text/characters.ts';
 import { pluralize } from '../text/pluralize.ts';
 import { colourOn } from './terminal.ts';
@@ -19,16 +20,6 @@ export function outputOptions(command: Command): Command {
       new Option('--format <format>', 'output format (default: text)').choices([...formats]),
     )
     .addOption(new Option('--json', 'same as --format json').conflicts('format'));
-}
-
-export interface Report {
-  readonly exit: 0 | 1 | 2;
-  readonly diagnostics: readonly Diagnostic[];
-  /** Source text by file name, for excerpts. */
-  readonly sources?: ReadonlyMap<string, string>;
-  readonly result: unknown;
-  /** A unified diff, if one was asked for. */
-  readonly diff?: string;
 }
 
 /** The maximum number of diagnostics printed in any format. */
@@ -51,7 +42,10 @@ export function print(text: string): void {
  * Sets the exit status and prints the diagnostics. Returns true if the caller should print the
  * result as text.
  */
-export async function printReport(found: Report, options: OutputOptions): Promise<boolean> {
+export async function printReport(
+  found: Report<unknown>,
+  options: OutputOptions,
+): Promise<boolean> {
   const { exit, result, diff } = found;
   process.exitCode = exit;
   const diagnostics = limitDiagnostics(found.diagnostics, maxDiagnostics);
@@ -88,7 +82,7 @@ export function exitWithUsage(command: Command, words: string): never {
 }
 
 async function printDiagnostics(
-  { diagnostics: all, sources }: Report,
+  { diagnostics: all, sources }: Report<unknown>,
   diagnostics: readonly Diagnostic[],
 ): Promise<void> {
   const [first] = diagnostics;

@@ -2,7 +2,8 @@
 
 import { Command } from 'commander';
 import { hasErrors } from '../diagnostics/diagnostic.ts';
-import { inputName, readInput } from '../io/read.ts';
+import { reportCannotRun } from '../diagnostics/result.ts';
+import { inputName, readInputTexts } from '../io/read.ts';
 import { setHelp } from './help.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
@@ -23,15 +24,12 @@ async function run(files: readonly string[], options: OutputOptions): Promise<vo
     import('../record/read.ts'),
     import('../record/timeline.ts'),
   ]);
-  const texts = await Promise.all(
-    files.map(async (file) => ({ file: inputName(file), text: await readInput(file) })),
-  );
-  const unreadable = texts.flatMap(({ text }) => (typeof text === 'string' ? [] : [text]));
-  if (unreadable.length > 0) {
-    await printReport({ exit: 2, diagnostics: unreadable, result: null }, options);
+  const inputs = await readInputTexts(files);
+  if (!inputs.ok) {
+    await printReport(reportCannotRun(inputs.diagnostics), options);
     return;
   }
-  const read = texts.map(({ file, text }) => readRecord(String(text), file));
+  const read = files.map((file, index) => readRecord(inputs.texts[index] ?? '', inputName(file)));
   const diagnostics = read.flatMap((each) => each.diagnostics);
   const failed = hasErrors(diagnostics);
   const result = failed ? null : buildTimeline(read.flatMap(({ entries }) => entries));

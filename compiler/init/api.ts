@@ -3,6 +3,8 @@
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import { createSecureContext } from 'node:tls';
+import { createDiagnostic } from '../diagnostics/diagnostic.ts';
+import { fail, failBecause, type Result } from '../diagnostics/result.ts';
 import { asRecord, tryParseJson } from '../io/json.ts';
 import type { Facts, HostFacts } from './facts.ts';
 import { readHostFacts } from './hosts.ts';
@@ -17,7 +19,7 @@ export interface Access {
 }
 
 /** Why the API could not be queried, and what to do. */
-export interface ApiProblem {
+interface ApiProblem {
   readonly what: string;
   readonly why: string;
   readonly remedy: string;
@@ -26,28 +28,38 @@ export interface ApiProblem {
 const maxResponseBytes = 16 * 1024 * 1024;
 
 /** Fetches the hosts, the cluster ID and the version. */
-export async function readApiFacts(access: Access): Promise<Facts | ApiProblem> {
-  const unusable = checkCertificates(access.certificates);
-  if (unusable !== null) return unusable;
-  const response = await fetchJson(access, '/v1/hosts');
-  if ('what' in response) return response;
+export async function readApiFacts(access: Access): Promise<Result<{ facts: Facts }>> {
   const source = access.url.origin;
-  const facts =
-    response.value === undefined ? 'it is not JSON' : readHostFacts(response.value, source);
-  if (typeof facts === 'string') {
-    return {
-      what: `invalid response from ${source}/v1/hosts: ${facts}`,
+  const unusable = checkCertificates(access.certificates);
+  if (unusable !== null) return failToQuery(access, unusable);
+  const response = await fetchJson(access, '/v1/hosts');
+  if (!response.ok) return response;
+  const read =
+    response.value === undefined
+      ? failBecause('it is not JSON')
+      : readHostFacts(response.value, source);
+  if (!read.ok) {
+    return failToQuery(access, {
+      what: `invalid response from ${source}/v1/hosts: ${read.reason}`,
       why: 'The inventory is built from the list of hosts.',
       remedy: 'Check that this is the address of a Control Plane API.',
-    };
+    });
   }
+  return { ok: true, facts: await addClusterFacts(access, read.facts) };
+}
+
+function failToQuery({ url }: Access, problem: ApiProblem): Result<never> {
+  return fail(createDiagnostic('INIT001', url.origin, problem));
+}
+
+async function addClusterFacts(access: Access, facts: Facts): Promise<Facts> {
   // These two are optional: a failure only leaves a placeholder.
   const [cluster, version] = await Promise.all([
     fetchJson(access, '/v1/cluster'),
     fetchJson(access, '/v1/version'),
   ]);
-  const clusterId = getStringField(cluster, 'id');
-  const release = getStringField(version, 'version');
+  const clusterId = cluster.ok ? getStringField(cluster.value, 'id') : null;
+  const release = version.ok ? getStringField(version.value, 'version') : null;
   const scheme = access.url.protocol === 'https:' ? 'https' : 'http';
   const port = Number(access.url.port || (scheme === 'https' ? 443 : 80));
   // The URL's port applies only to the host it names, which may be none if it is a tunnel or proxy.
@@ -112,20 +124,16 @@ function matchesAddress({ hostname }: URL, addresses: HostFacts['addresses'] = [
   });
 }
 
-interface ApiResponse {
-  /** Undefined if it is not JSON. */
-  readonly value: unknown;
-}
+/** The value is undefined if the response is not JSON. */
+type ApiResponse = Result<{ value: unknown }>;
 
-function getStringField(response: ApiResponse | ApiProblem, name: string): string | null {
-  const value = 'value' in response ? asRecord(response.value)[name] : null;
+function getStringField(object: unknown, name: string): string | null {
+  const value = asRecord(object)[name];
   return typeof value === 'string' && value !== '' ? value : null;
 }
 
-function fetchJson(
-  { url, certificates, limit }: Access,
-  path: string,
-): Promise<ApiResponse | ApiProblem> {
+function fetchJson(access: Access, path: string): Promise<ApiResponse> {
+  const { url, certificates, limit } = access;
   return new Promise((resolve) => {
     const address = new URL(path, url);
     const secure = url.protocol === 'https:';
@@ -138,19 +146,20 @@ function fetchJson(
     const request = secure
       ? requestHttps(address, { ...options, ...certificates })
       : requestHttp(address, options);
-    const end = (result: ApiResponse | ApiProblem) => {
+    const end = (result: ApiResponse) => {
       clearTimeout(timer);
       request.destroy();
       resolve(result);
     };
-    const timer = setTimeout(() => end(describeTimeout(address, connected, limit)), limit);
+    const abort = (problem: ApiProblem) => end(failToQuery(access, problem));
+    const timer = setTimeout(() => abort(describeTimeout(address, connected, limit)), limit);
     request.on('socket', (socket) => {
       socket.on(secure ? 'secureConnect' : 'connect', () => {
         connected = true;
       });
     });
     request.on('error', (error: NodeJS.ErrnoException) =>
-      end(describeConnectionError(address, error, certificates)),
+      abort(describeConnectionError(address, error, certificates)),
     );
     request.on('response', (response) => {
       const chunks: Buffer[] = [];
@@ -158,13 +167,13 @@ function fetchJson(
       response.on('data', (chunk: Buffer) => {
         chunks.push(chunk);
         size += chunk.length;
-        if (size > maxResponseBytes) end(describeHttpError(address, 'more than 16 MiB'));
+        if (size > maxResponseBytes) abort(describeHttpError(address, 'more than 16 MiB'));
       });
-      response.on('error', (error) => end(describeConnectionError(address, error, certificates)));
+      response.on('error', (error) => abort(describeConnectionError(address, error, certificates)));
       response.on('end', () => {
         const text = Buffer.concat(chunks).toString('utf8');
-        if (response.statusCode === 200) end({ value: tryParseJson(text) });
-        else end(describeHttpError(address, describeStatus(response), text));
+        if (response.statusCode === 200) end({ ok: true, value: tryParseJson(text) });
+        else abort(describeHttpError(address, describeStatus(response), text));
       });
     });
     request.end();
@@ -239,9 +248,9 @@ function describeConnectionError(
 
 function describeHttpError(address: URL, status: string, text = ''): ApiProblem {
   const value = tryParseJson(text);
-  const message = getStringField({ value }, 'message') ?? firstLine(text);
+  const message = getStringField(value, 'message') ?? firstLine(text);
   const what = `${address.href}: ${status}${message === '' ? '' : `: ${message}`}`;
-  if (getStringField({ value }, 'name') === 'cluster_not_initialized') {
+  if (getStringField(value, 'name') === 'cluster_not_initialized') {
     return {
       what,
       why: 'This host has not joined the cluster, so it does not know the others.',

@@ -1,6 +1,7 @@
 // Reads the response of GET /v1/hosts, in the formats before and since Control Plane 0.7.
 
 import * as z from 'zod';
+import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
 import type { Facts, HostFacts } from './facts.ts';
 
 /** The fields of a host entry that the inventory needs. */
@@ -25,16 +26,21 @@ const hostsResponse = z.union([
     .transform((hosts) => ({ hosts })),
 ]);
 
-/** The facts in a response, or the reason why it is invalid. */
-export function readHostFacts(value: unknown, source: string): Facts | string {
+export function readHostFacts(value: unknown, source: string): Result<{ facts: Facts }, Reason> {
   const read = hostsResponse.safeParse(value);
-  if (!read.success) return 'it is not the list of hosts that GET /v1/hosts returns';
+  if (!read.success) return failBecause('it is not the list of hosts that GET /v1/hosts returns');
   const { hosts } = read.data;
   const reported = [...new Set(hosts.map((host) => host.orchestrator ?? 'swarm'))].join(' and ');
   if (reported !== 'swarm' && reported !== 'systemd') {
-    return `the hosts use ${reported}, but all must use either swarm or systemd`;
+    return failBecause(`the hosts use ${reported}, but all must use either swarm or systemd`);
   }
-  return { source, authority: 'cluster', orchestrator: reported, hosts: hosts.map(readHostEntry) };
+  const facts: Facts = {
+    source,
+    authority: 'cluster',
+    orchestrator: reported,
+    hosts: hosts.map(readHostEntry),
+  };
+  return { ok: true, facts };
 }
 
 function readHostEntry(host: z.output<typeof hostEntry>): HostFacts {

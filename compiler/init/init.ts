@@ -5,9 +5,17 @@ import { dirname, join } from 'node:path';
 import { findEnclosingBundle } from '../bundle/detect.ts';
 import { exists } from '../bundle/tree.ts';
 import { createDiagnostic, type Diagnostic, hasErrors } from '../diagnostics/diagnostic.ts';
+import {
+  fail,
+  listFailures,
+  type Report,
+  type Result,
+  reportCannotRun,
+  reportProblems,
+} from '../diagnostics/result.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import { inventorySchema } from '../inventory/schema.ts';
-import { getErrorCode, getErrorMessage, inputName, readInput } from '../io/read.ts';
+import { getErrorCode, getErrorMessage, inputName, readInputText } from '../io/read.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 import { type Access, readApiFacts } from './api.ts';
 import { compareWithCluster } from './changes.ts';
@@ -38,27 +46,19 @@ export interface Written {
   readonly questions: readonly Diagnostic[];
 }
 
-/** `exit`: 0 written, 1 written with problems or invalid source, 2 could not run. */
-export interface InitResult {
-  readonly exit: 0 | 1 | 2;
-  readonly diagnostics: readonly Diagnostic[];
-  readonly sources: ReadonlyMap<string, string>;
-  readonly result: Written | null;
-}
-
-/** Writes an inventory, unless the file already exists. */
-export async function initInventory(request: InitRequest): Promise<InitResult> {
+/** Writes an inventory, unless the file already exists. It is written even if it has problems. */
+export async function initInventory(request: InitRequest): Promise<Report<Written>> {
   const { out } = request;
-  if (exists(out)) return createFailure(2, [reportExistingFile(out)]);
+  if (exists(out)) return reportCannotRun([describeExistingFile(out)]);
   const around = findEnclosingBundle(out);
-  if (around !== null) return createFailure(2, [reportInsideBundle(out, around)]);
+  if (around !== null) return reportCannotRun([describeInsideBundle(out, around)]);
   const sources = new Map<string, string>();
   const results = await readSources(request, sources);
-  const problems = results.flatMap((each) => ('problems' in each ? each.problems : []));
-  const facts = results.flatMap((each) => ('problems' in each ? [] : [each]));
+  const problems = listFailures(results);
+  const facts = results.flatMap((each) => (each.ok ? [each.facts] : []));
   if (problems.length > 0) {
     const isInvalidSource = problems.every(({ code }) => code === 'INIT002' || code === 'INIT003');
-    return { ...createFailure(isInvalidSource ? 1 : 2, problems), sources };
+    return { ...(isInvalidSource ? reportProblems(problems) : reportCannotRun(problems)), sources };
   }
   const inventory = facts.length === 0 ? null : buildInventory(facts, request);
   const text = inventory === null ? exampleInventory : `${JSON.stringify(inventory, null, 2)}\n`;
@@ -68,8 +68,8 @@ export async function initInventory(request: InitRequest): Promise<InitResult> {
   try {
     createFile(out, text);
   } catch (error) {
-    return createFailure(2, [
-      getErrorCode(error) === 'EEXIST' ? reportExistingFile(out) : reportWriteError(out, error),
+    return reportCannotRun([
+      getErrorCode(error) === 'EEXIST' ? describeExistingFile(out) : describeWriteError(out, error),
     ]);
   }
   sources.set(out, text);
@@ -80,17 +80,20 @@ export async function initInventory(request: InitRequest): Promise<InitResult> {
 }
 
 /** Checks an inventory against the cluster. `exit`: 0 no differences, 1 differences, 2 could not run. */
-export async function compareInventory(request: InitRequest, given: string) {
-  const text = await readInput(given);
-  if (typeof text !== 'string') return createFailure(2, [text]);
+export async function compareInventory(
+  request: InitRequest,
+  given: string,
+): Promise<Report<{ file: string; notCompared: readonly string[] }>> {
+  const input = await readInputText(given);
+  if (!input.ok) return reportCannotRun(input.diagnostics);
+  const { text } = input;
   const file = inputName(given);
   const parsed = parseInventory(text, file);
   const sources = new Map([[file, text]]);
-  if (!parsed.ok) return { ...createFailure(1, parsed.diagnostics), sources };
-  const [facts] = await readSources(request, sources);
-  if (facts === undefined || 'problems' in facts)
-    return { ...createFailure(2, facts?.problems ?? []), sources };
-  const { differences, notCompared } = compareWithCluster(parsed.inventory, facts);
+  if (!parsed.ok) return { ...reportProblems(parsed.diagnostics), sources };
+  const [source] = await readSources(request, sources);
+  if (!source?.ok) return { ...reportCannotRun(source?.diagnostics ?? []), sources };
+  const { differences, notCompared } = compareWithCluster(parsed.inventory, source.facts);
   const why = 'A bundle compiled from this inventory does not match the cluster.';
   const remedy = 'Correct the inventory, then compile and review a new bundle.';
   return {
@@ -100,42 +103,35 @@ export async function compareInventory(request: InitRequest, given: string) {
     ),
     sources,
     result: { file, notCompared },
-  } as const;
+  };
 }
 
-interface Problems {
-  readonly problems: readonly Diagnostic[];
-}
+type Source = Result<{ facts: Facts }>;
 
 async function readSources(
   { api, hostsFile, stackFile }: InitRequest,
   sources: Map<string, string>,
-): Promise<readonly (Facts | Problems)[]> {
-  const all: (Facts | Problems)[] = [];
-  if (api !== null) {
-    const facts = await readApiFacts(api);
-    all.push(
-      'what' in facts ? { problems: [createDiagnostic('INIT001', api.url.origin, facts)] } : facts,
-    );
-  }
+): Promise<readonly Source[]> {
+  const all: Source[] = [];
+  if (api !== null) all.push(await readApiFacts(api));
   if (hostsFile !== null) all.push(await readSourceFile(hostsFile, sources, parseHostsFile));
-  if (stackFile !== null) all.push(await readSourceFile(stackFile, sources, parseStackFile));
+  if (stackFile !== null) all.push(await readSourceFile(stackFile, sources, readStackFacts));
   return all;
 }
 
 async function readSourceFile(
   given: string,
   sources: Map<string, string>,
-  read: (text: string, file: string) => Facts | Problems,
-): Promise<Facts | Problems> {
+  read: (text: string, file: string) => Source,
+): Promise<Source> {
   const file = inputName(given);
-  const text = await readInput(given);
-  if (typeof text !== 'string') return { problems: [text] };
-  sources.set(file, text);
-  return read(text, file);
+  const input = await readInputText(given);
+  if (!input.ok) return input;
+  sources.set(file, input.text);
+  return read(input.text, file);
 }
 
-function parseHostsFile(given: string, file: string): Facts | Problems {
+function parseHostsFile(given: string, file: string): Source {
   // "curl -i" saves the header, too.
   const text = given.replace(/^HTTP\/.*?\n\n/su, '');
   const message = {
@@ -150,25 +146,13 @@ function parseHostsFile(given: string, file: string): Facts | Problems {
     value = JSON.parse(text);
   } catch (error) {
     const what = text.trim() === '' ? 'the file is empty' : `not JSON: ${getErrorMessage(error)}`;
-    return { problems: [createDiagnostic('INIT002', file, { what, ...message })] };
+    return fail(createDiagnostic('INIT002', file, { what, ...message }));
   }
-  const facts = readHostFacts(value, file);
-  if (typeof facts !== 'string') return facts;
-  return {
-    problems: [
-      createDiagnostic('INIT002', file, { what: `invalid host list: ${facts}`, ...message }),
-    ],
-  };
-}
-
-function parseStackFile(text: string, file: string): Facts | Problems {
-  const facts = readStackFacts(text, file);
-  if (!Array.isArray(facts)) return facts as Facts;
-  return {
-    problems: facts.map(({ position, ...message }) =>
-      createDiagnostic('INIT003', [file, position], message),
-    ),
-  };
+  const read = readHostFacts(value, file);
+  if (read.ok) return read;
+  return fail(
+    createDiagnostic('INIT002', file, { what: `invalid host list: ${read.reason}`, ...message }),
+  );
 }
 
 /** Fails if the file exists, and leaves no partial file behind. */
@@ -194,7 +178,7 @@ function writeSchema(file: string): string | null {
   }
 }
 
-function reportExistingFile(file: string): Diagnostic {
+function describeExistingFile(file: string): Diagnostic {
   return createDiagnostic('INIT004', file, {
     what: `${file} already exists`,
     why: '"plan init" never overwrites a file.',
@@ -202,7 +186,7 @@ function reportExistingFile(file: string): Diagnostic {
   });
 }
 
-function reportInsideBundle(file: string, bundle: string): Diagnostic {
+function describeInsideBundle(file: string, bundle: string): Diagnostic {
   return createDiagnostic('INIT005', file, {
     what: `${file} would be inside the bundle ${bundle}`,
     why: 'That bundle would no longer match its review.',
@@ -210,17 +194,10 @@ function reportInsideBundle(file: string, bundle: string): Diagnostic {
   });
 }
 
-function reportWriteError(file: string, error: unknown): Diagnostic {
+function describeWriteError(file: string, error: unknown): Diagnostic {
   return createDiagnostic('INIT005', file, {
     what: `the inventory cannot be written: ${getErrorMessage(error)}`,
     why: 'No file was changed.',
     remedy: 'Fix the reported error, or write to another file: --out FILE.',
   });
-}
-
-function createFailure(
-  exit: 1 | 2,
-  diagnostics: readonly Diagnostic[],
-): InitResult & { readonly result: null } {
-  return { exit, diagnostics, sources: new Map(), result: null };
 }

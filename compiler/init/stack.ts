@@ -1,60 +1,43 @@
 // Reads the Control Plane services of a Docker Swarm stack file.
 
-import type { Diagnostic, Position } from '../diagnostics/diagnostic.ts';
+import { createDiagnostic } from '../diagnostics/diagnostic.ts';
+import { fail, type Result } from '../diagnostics/result.ts';
 import { asRecord, omitUndefined } from '../io/json.ts';
 import type { Facts, HostFacts } from './facts.ts';
-import { parseYaml } from './yaml.ts';
-
-/** Why a stack file cannot be used, and where. */
-export interface StackProblem extends Pick<Diagnostic, 'what' | 'why' | 'remedy'> {
-  readonly position: Position | null;
-}
+import { parseYaml, stackFileAdvice } from './yaml.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 
-/** The facts in a stack file, or its problems. */
-export function readStackFacts(text: string, source: string): Facts | readonly StackProblem[] {
-  const parsed = parseYaml(text);
-  if ('errors' in parsed) {
-    return parsed.errors.map(({ message, position }) =>
-      createStackProblem(`invalid YAML: ${message}`, position),
-    );
-  }
+export function readStackFacts(text: string, source: string): Result<{ facts: Facts }> {
+  const parsed = parseYaml(text, source);
+  if (!parsed.ok) return parsed;
   const { services } = asRecord(parsed.value);
   const found = findControlPlaneServices(asRecord(services));
   if (found.length === 0) {
     const none = 'no Control Plane service found: none uses its image or sets PGEDGE_HOST_ID';
-    return [createStackProblem(text.trim() === '' ? 'the file is empty' : none)];
+    const what = text.trim() === '' ? 'the file is empty' : none;
+    return fail(createDiagnostic('INIT003', source, { what, ...stackFileAdvice }));
   }
   const shared = found.find(([, service]) => runsOnSeveralHosts(service));
   if (shared !== undefined) {
-    return [
-      {
+    return fail(
+      createDiagnostic('INIT003', source, {
         what: `${shared[0]} is one ${asRecord(shared[1].deploy).mode ?? 'replicated'} service for all hosts`,
         why: 'plan stops and starts the Control Plane of one host at a time.',
         remedy:
           'Give each host its own service, with a placement constraint, as the installation guide of the Control Plane does.',
-        position: null,
-      },
-    ];
+      }),
+    );
   }
   const all = found.map(([key, service]) => readService(key, service));
-  return {
+  const facts: Facts = {
     source,
     authority: 'stack',
     orchestrator: 'swarm',
     hosts: all.map(({ host }) => host),
     ...intersectFacts(all.map(({ cluster }) => cluster)),
   };
-}
-
-function createStackProblem(what: string, position: Position | null = null): StackProblem {
-  return {
-    what,
-    why: 'The services of the Control Plane cannot be read from it.',
-    remedy: 'Pass the file that you deployed with "docker stack deploy -c FILE".',
-    position,
-  };
+  return { ok: true, facts };
 }
 
 /** Recognizes a service by its image or its settings, or by sharing the image of such a service. */

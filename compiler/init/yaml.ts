@@ -1,26 +1,25 @@
 // Parses YAML, and rejects aliases that cannot be expanded in reasonable time.
 
 import { isAlias, isCollection, isNode, isPair, LineCounter, parseDocument } from 'yaml';
-import type { Position } from '../diagnostics/diagnostic.ts';
+import { createDiagnostic, type Diagnostic, type Position } from '../diagnostics/diagnostic.ts';
+import { fail, type Result } from '../diagnostics/result.ts';
 import { getErrorMessage } from '../io/read.ts';
-
-interface YamlError {
-  readonly message: string;
-  readonly position: Position | null;
-}
 
 interface AliasError {
   readonly message: string;
   readonly offset: number;
 }
 
+export const stackFileAdvice = {
+  why: 'The services of the Control Plane cannot be read from it.',
+  remedy: 'Pass the file that you deployed with "docker stack deploy -c FILE".',
+};
+
 /** Enough for a thousand services that share their settings. */
 const maxAliasedNodes = 200_000;
 
-/** The value of a YAML document with merge keys applied, or its errors. */
-export function parseYaml(
-  text: string,
-): { readonly value: unknown } | { readonly errors: readonly YamlError[] } {
+/** Returns the value of a YAML document, with merge keys applied. */
+export function parseYaml(text: string, file: string): Result<{ value: unknown }> {
   const lineCounter = new LineCounter();
   const document = parseDocument(text, { merge: true, lineCounter, prettyErrors: false });
   const errors =
@@ -28,19 +27,26 @@ export function parseYaml(
       ? document.errors.map(({ message, pos }) => ({ message, offset: pos[0] }))
       : checkAliases(document.contents);
   if (errors.length > 0) {
-    return {
-      errors: errors.map(({ message, offset }) => {
+    return fail(
+      ...errors.map(({ message, offset }) => {
         const { line, col } = lineCounter.linePos(offset);
-        return { message, position: { line, column: col } };
+        return describeInvalidYaml(message, file, { line, column: col });
       }),
-    };
+    );
   }
   try {
     // The library's own limit rejects large legitimate stacks; checkAliases replaces it.
-    return { value: document.toJS({ maxAliasCount: -1 }) };
+    return { ok: true, value: document.toJS({ maxAliasCount: -1 }) };
   } catch (error) {
-    return { errors: [{ message: getErrorMessage(error), position: null }] };
+    return fail(describeInvalidYaml(getErrorMessage(error), file, null));
   }
+}
+
+function describeInvalidYaml(message: string, file: string, position: Position | null): Diagnostic {
+  return createDiagnostic('INIT003', [file, position], {
+    what: `invalid YAML: ${message}`,
+    ...stackFileAdvice,
+  });
 }
 
 /** Finds undefined, circular and excessively nested aliases without expanding any. */

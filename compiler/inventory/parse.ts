@@ -11,6 +11,7 @@ import {
   hasErrors,
   sortDiagnostics,
 } from '../diagnostics/diagnostic.ts';
+import { fail, type Result } from '../diagnostics/result.ts';
 import { asRecord, isObject } from '../io/json.ts';
 import { describeCharacter, findUnusualCharacter, truncate } from '../text/characters.ts';
 import { canonicalAddress } from './address.ts';
@@ -44,15 +45,12 @@ import {
 } from './schema.ts';
 
 /** `diagnostics` holds only warnings if ok, and at least one error if not. */
-export type ParseResult =
-  | {
-      readonly ok: true;
-      readonly inventory: Inventory;
-      /** Position of a value, by its path in the text (hosts in the order of the text). */
-      readonly locate: Locate;
-      readonly diagnostics: readonly Diagnostic[];
-    }
-  | { readonly ok: false; readonly diagnostics: readonly Diagnostic[] };
+export type ParseResult = Result<{
+  inventory: Inventory;
+  /** Position of a value, by its path in the text (hosts in the order of the text). */
+  locate: Locate;
+  diagnostics: readonly Diagnostic[];
+}>;
 
 /**
  * Reads an inventory. Never throws because of its text. Syntax problems are reported alone, because
@@ -69,10 +67,10 @@ export function parseInventory(
   irrelevant: ReadonlySet<Code> = new Set(),
 ): ParseResult {
   const secret = checkForPrivateKey(text, file);
-  if (secret !== null) return { ok: false, diagnostics: [secret] };
+  if (secret !== null) return fail(secret);
   const document = readJson(text, file);
   const other = document.broken ? detectTextType(text, file) : detectJsonType(document.value, file);
-  if (other !== null) return { ok: false, diagnostics: [wrongFile(other, file)] };
+  if (other !== null) return fail(wrongFile(other, file));
   if (document.broken) return { ok: false, diagnostics: sortDiagnostics(document.diagnostics) };
   applySystemdDefaults(document.value);
   let checked = inventoryObject.safeParse(document.value);

@@ -15,6 +15,13 @@ import {
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import {
+  fail,
+  failBecause,
+  listFailures,
+  type Reason,
+  type Result,
+} from '../diagnostics/result.ts';
 import { truncate } from '../text/characters.ts';
 
 /** The size limit for user input, in bytes. */
@@ -25,6 +32,8 @@ export const planLimit = 256 * 1024 * 1024;
 /** Timeouts for a pipe with no writer and for one with a silent writer. */
 const pipeTimeoutMs = { nobody: 2000, silent: 30_000 };
 
+type Text = Result<{ text: string }>;
+
 const standardInput = '<stdin>';
 
 export function inputName(file: string): string {
@@ -32,7 +41,7 @@ export function inputName(file: string): string {
 }
 
 /** Reads a file, a pipe or `-` in any common text encoding. */
-export async function readInput(file: string, limit = inputLimit): Promise<string | Diagnostic> {
+export async function readInputText(file: string, limit = inputLimit): Promise<Text> {
   let descriptor: number | null = null;
   try {
     const isStandard = file === '-' || file === '/dev/stdin';
@@ -42,8 +51,8 @@ export async function readInput(file: string, limit = inputLimit): Promise<strin
     const kind = fstatSync(descriptor);
     // Opened by Node as a stream, a pipe or socket no longer blocks a read.
     if (isStandard && !kind.isFile()) process.stdin.pause();
-    const bytes = await readAll(descriptor, kind.isFIFO() && !isStandard, limit);
-    return typeof bytes === 'string' ? unreadable(file, bytes) : decodeText(file, bytes);
+    const read = await readAll(descriptor, kind.isFIFO() && !isStandard, limit);
+    return read.ok ? decodeText(file, read.bytes) : unreadable(file, read.reason);
   } catch (error) {
     return unreadable(file, describeError(error));
   } finally {
@@ -51,30 +60,41 @@ export async function readInput(file: string, limit = inputLimit): Promise<strin
   }
 }
 
+/** Reads several inputs, and reports every one that cannot be read. */
+export async function readInputTexts(
+  files: readonly string[],
+): Promise<Result<{ texts: readonly string[] }>> {
+  const inputs = await Promise.all(files.map((file) => readInputText(file)));
+  const texts = inputs.flatMap((input) => (input.ok ? [input.text] : []));
+  return texts.length === files.length ? { ok: true, texts } : fail(...listFailures(inputs));
+}
+
 /** Reads a bundle file without normalization, because digests are computed from the text. */
-export function readText(file: string): string | Diagnostic {
-  const read = readRegularFile(file, planLimit);
-  return typeof read === 'string' ? unreadable(file, read) : decodeUtf8(file, read.bytes);
+export function readBundleText(file: string): Text {
+  const read = readFileBytes(file, planLimit);
+  return read.ok ? decodeUtf8(file, read.bytes) : unreadable(file, read.reason);
 }
 
 /**
- * Reads a regular file, or returns the reason for failure. A single descriptor is checked and read,
- * so the file cannot be swapped in between.
+ * Reads a regular file. A single descriptor is checked and read, so the
+ * file cannot be swapped in between.
  */
-export function readRegularFile(
+export function readFileBytes(
   file: string,
   limit: number,
-): { readonly bytes: Buffer; readonly mode: number } | string {
+): Result<{ bytes: Buffer; mode: number }, Reason> {
   const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = constants;
   let descriptor: number | null = null;
   try {
     descriptor = openSync(file, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
     const found = fstatSync(descriptor);
-    if (!found.isFile()) return 'it is not a regular file';
-    if (found.size > limit) return tooLarge(limit);
-    return { bytes: readFileSync(descriptor), mode: found.mode };
+    if (!found.isFile()) return failBecause('it is not a regular file');
+    if (found.size > limit) return failBecause(tooLarge(limit));
+    return { ok: true, bytes: readFileSync(descriptor), mode: found.mode };
   } catch (error) {
-    return getErrorCode(error) === 'ELOOP' ? 'it is a symbolic link' : describeError(error);
+    return failBecause(
+      getErrorCode(error) === 'ELOOP' ? 'it is a symbolic link' : describeError(error),
+    );
   } finally {
     if (descriptor !== null) closeSync(descriptor);
   }
@@ -99,7 +119,7 @@ async function readAll(
   descriptor: number,
   isNamed: boolean,
   limit: number,
-): Promise<Buffer | string> {
+): Promise<Result<{ bytes: Buffer }, Reason>> {
   const chunks: Buffer[] = [];
   const buffer = Buffer.alloc(256 * 1024);
   let size = 0;
@@ -109,15 +129,16 @@ async function readAll(
     if (count !== null && count > 0) {
       chunks.push(Buffer.from(buffer.subarray(0, count)));
       size += count;
-      if (size > limit) return tooLarge(limit);
+      if (size > limit) return failBecause(tooLarge(limit));
       last = performance.now();
       continue;
     }
     const nobody = count === 0;
-    if (nobody && (size > 0 || !isNamed)) return Buffer.concat(chunks);
+    if (nobody && (size > 0 || !isNamed)) return { ok: true, bytes: Buffer.concat(chunks) };
     const waited = performance.now() - last;
-    if (nobody && waited > pipeTimeoutMs.nobody) return 'it is a pipe with no writer';
-    if (waited > pipeTimeoutMs.silent) return `no input for ${pipeTimeoutMs.silent / 1000} s`;
+    if (nobody && waited > pipeTimeoutMs.nobody) return failBecause('it is a pipe with no writer');
+    if (waited > pipeTimeoutMs.silent)
+      return failBecause(`no input for ${pipeTimeoutMs.silent / 1000} s`);
     await pause(20);
   }
 }
@@ -134,18 +155,18 @@ function readSome(descriptor: number, buffer: Buffer): number | null {
 }
 
 /** Detects the encoding and normalizes line endings. */
-function decodeText(file: string, bytes: Buffer): string | Diagnostic {
+function decodeText(file: string, bytes: Buffer): Text {
   const encoding = detectEncoding(bytes);
   if (encoding !== null) {
     // Without `stream`, Node 20 takes Windows-1252 for Latin-1, which has no dashes and quotation marks.
     const text = new TextDecoder(encoding).decode(bytes, { stream: true });
-    return text.replace(/\r\n?/gu, '\n');
+    return { ok: true, text: text.replace(/\r\n?/gu, '\n') };
   }
   return decodeUtf8(file, bytes);
 }
 
-function decodeUtf8(file: string, bytes: Buffer): string | Diagnostic {
-  if (isUtf8(bytes)) return bytes.toString('utf8');
+function decodeUtf8(file: string, bytes: Buffer): Text {
+  if (isUtf8(bytes)) return { ok: true, text: bytes.toString('utf8') };
   const isArchive = bytes.toString('hex', 0, 2) === '1f8b';
   return unreadable(
     file,
@@ -188,13 +209,15 @@ function firstBadLine(bytes: Buffer): number {
   return line;
 }
 
-function unreadable(given: string, reason: string): Diagnostic {
+function unreadable(given: string, reason: string): Result<never> {
   const file = inputName(given);
-  return createDiagnostic('BUN001', file, {
-    what: `${truncate(file)} cannot be read: ${reason}`,
-    why: 'The command needs this input.',
-    remedy: remedyFor(given),
-  });
+  return fail(
+    createDiagnostic('BUN001', file, {
+      what: `${truncate(file)} cannot be read: ${reason}`,
+      why: 'The command needs this input.',
+      remedy: remedyFor(given),
+    }),
+  );
 }
 
 /** If the user passed a bundle directory, suggest the files inside it. */
@@ -249,4 +272,15 @@ export function getErrorCode(error: unknown): string {
 /** Whether an error comes from the operating system, and not from a bug of ours. */
 export function isSystemError(error: unknown): boolean {
   return error instanceof Error && 'syscall' in error && /^E[A-Z0-9]+$/u.test(getErrorCode(error));
+}
+
+// For the callers in review/ and pack/ that do not take a Result yet.
+
+const unwrap = (read: Text) => (read.ok ? read.text : (read.diagnostics[0] as Diagnostic));
+export const readInput = async (file: string, limit?: number) =>
+  unwrap(await readInputText(file, limit));
+export const readText = (file: string) => unwrap(readBundleText(file));
+export function readRegularFile(file: string, limit: number) {
+  const read = readFileBytes(file, limit);
+  return read.ok ? { bytes: read.bytes, mode: read.mode } : read.reason;
 }

@@ -3,11 +3,12 @@
 import { applyEdits, modify } from 'jsonc-parser';
 import type { Checks } from '../check/check.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { type Report, reportCannotRun, reportProblems } from '../diagnostics/result.ts';
 import { loadTemplates } from '../emit/templates.ts';
 import { type Comparison, compareEvidence, type EvidenceFile } from '../evidence/compare.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import type { Inventory } from '../inventory/schema.ts';
-import { readInput } from '../io/read.ts';
+import { readInputTexts } from '../io/read.ts';
 import { type CompileRequest, type CompileResult, compileText } from './compile.ts';
 
 export interface ChooseRequest extends CompileRequest {
@@ -17,16 +18,11 @@ export interface ChooseRequest extends CompileRequest {
   readonly now: number;
 }
 
-export interface Choice {
-  readonly exit: 0 | 1 | 2;
-  readonly diagnostics: readonly Diagnostic[];
-  readonly sources?: ReadonlyMap<string, string>;
-  /** Null if files could not be read. `bundle` is null if none was asked for, or none was made. */
-  readonly result: {
-    readonly comparison: Comparison;
-    readonly bundle: CompileResult['result'];
-  } | null;
-}
+/** `bundle` is null if none was asked for, or none was made. */
+export type Choice = Report<{
+  readonly comparison: Comparison;
+  readonly bundle: CompileResult['result'];
+}>;
 
 /** Compares the evidence and, if a destination is given, compiles the bundle of the chosen host. */
 export async function chooseFromEvidence(
@@ -35,14 +31,14 @@ export async function chooseFromEvidence(
   request: ChooseRequest,
   checks: Checks,
 ): Promise<Choice> {
-  const texts = await Promise.all([...files, file].map((each) => readInput(each)));
-  const unreadable = texts.flatMap((text) => (typeof text === 'string' ? [] : [text]));
-  if (unreadable.length > 0) return { exit: 2, diagnostics: unreadable, result: null };
+  const inputs = await readInputTexts([...files, file]);
+  if (!inputs.ok) return reportCannotRun(inputs.diagnostics);
+  const { texts } = inputs;
   const inventoryText = String(texts.at(-1));
   const parsed = parseInventory(inventoryText, file, request.lost);
   if (!parsed.ok) {
     const sources = new Map([[file, inventoryText]]);
-    return { exit: 1, diagnostics: parsed.diagnostics, sources, result: null };
+    return { ...reportProblems(parsed.diagnostics), sources };
   }
   const evidence = files.map((name, index) => ({ file: name, text: String(texts[index]) }));
   const comparison = await compareEvidence({
@@ -62,13 +58,11 @@ export async function chooseFromEvidence(
     return { exit: 0, diagnostics: warnings, result: { comparison, bundle: null } };
   }
   const text = withChoice(inventoryText, comparison);
-  const made = await compileText(text, file, request, checks);
-  const { exit, diagnostics, sources, result: bundle } = made;
+  const compiled = await compileText(text, file, request, checks);
   return {
-    exit,
-    diagnostics: [...warnings, ...diagnostics],
-    ...(sources === undefined ? {} : { sources }),
-    result: { comparison, bundle },
+    ...compiled,
+    diagnostics: [...warnings, ...compiled.diagnostics],
+    result: { comparison, bundle: compiled.result },
   };
 }
 

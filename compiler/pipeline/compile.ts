@@ -2,26 +2,23 @@
 
 import { dirname, join } from 'node:path';
 import { emitBundle, emitPlanBundle, withTools } from '../bundle/bundle.ts';
-import {
-  type DeliveredBundle,
-  type Delivery,
-  type Destination,
-  deliverBundle,
-} from '../bundle/deliver.ts';
+import { type DeliveredBundle, type Destination, deliverBundle } from '../bundle/deliver.ts';
 import { inferCompileOptions } from '../bundle/detect.ts';
 import { exists } from '../bundle/tree.ts';
 import type { Checks } from '../check/check.ts';
 import { assessQuorum, listRecoveryCandidates } from '../cluster/quorum.ts';
+import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import {
-  createDiagnostic,
-  type Diagnostic,
-  hasErrors,
-  promoteWarnings,
-} from '../diagnostics/diagnostic.ts';
+  applyStrict,
+  type Report,
+  type Result,
+  reportCannotRun,
+  reportProblems,
+} from '../diagnostics/result.ts';
 import { loadTemplates } from '../emit/templates.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import type { Inventory } from '../inventory/schema.ts';
-import { inputName, planLimit, readInput } from '../io/read.ts';
+import { inputName, planLimit, readInputText } from '../io/read.ts';
 import { buildPlan } from '../plan/build.ts';
 import { withDigest } from '../plan/digest.ts';
 import type { Plan } from '../plan/ir.ts';
@@ -29,26 +26,18 @@ import {
   asPlanned,
   type FoundTool,
   findPlannedTools,
+  type Inspected,
   inspectTools,
   toolFiles,
 } from '../tools/inspect.ts';
 
-/** `exit` is 0 on success, 1 if problems were found and 2 if the command could not run. */
-export interface CompileResult {
-  readonly exit: 0 | 1 | 2;
-  readonly diagnostics: readonly Diagnostic[];
-  /** Source text by file name, for excerpts. */
-  readonly sources?: ReadonlyMap<string, string>;
-  /** What differs as a unified diff, if it was asked for. */
-  readonly diff?: string;
-  readonly result:
-    | (DeliveredBundle & {
-        readonly plans: readonly PlanSummary[];
-        /** The tools in the bundle. `ran`: it was run on this machine to find its version. */
-        readonly tools: readonly ToolSummary[];
-      })
-    | null;
-}
+export type CompileResult = Report<
+  DeliveredBundle & {
+    readonly plans: readonly PlanSummary[];
+    /** The tools in the bundle. `ran`: it was run on this machine to find its version. */
+    readonly tools: readonly ToolSummary[];
+  }
+>;
 
 type ToolSummary = Pick<FoundTool, 'name' | 'architecture' | 'version' | 'sha256' | 'ran'>;
 
@@ -76,46 +65,66 @@ export async function compileFile(
   request: CompileRequest,
   checks: Checks,
 ): Promise<CompileResult> {
-  const text = await readInput(file);
-  if (typeof text !== 'string') return failed(2, [text]);
-  return compileText(text, inputName(file), request, checks);
+  const input = await readInputText(file);
+  if (!input.ok) return reportCannotRun(input.diagnostics);
+  return compileText(input.text, inputName(file), request, checks);
 }
 
-/** `file` is the name used in diagnostics. */
+/** Parses the inventory, plans, emits and delivers. `file` is the name used in diagnostics. */
 export async function compileText(
   text: string,
   file: string,
-  { lost: given, strict, destination, tools = null }: CompileRequest,
+  request: CompileRequest,
   checks: Checks,
 ): Promise<CompileResult> {
   const sources = new Map([[file, text]]);
-  const own = destination?.compareOnly ? inferCompileOptions(destination.directory) : null;
-  const lost = own !== null && given.length === 0 ? own.lost : given;
-  const parsed = parseInventory(text, file, lost);
-  const warnings = strict ? promoteWarnings(parsed.diagnostics) : parsed.diagnostics;
-  if (!parsed.ok || hasErrors(warnings)) return { ...failed(1, warnings), sources };
-  const lintProblem = await checkLintOptions(checks);
-  if (lintProblem !== null) return failed(2, [lintProblem]);
-  const place = destination ?? {
-    directory: join(dirname(file), parsed.inventory.cluster),
-    compareOnly: false,
-  };
-  if (tools !== null) checks.progress('Checking the tools');
-  const inspected =
-    tools === null ? findPlannedTools(place.directory, own?.tools ?? []) : inspectTools(tools);
-  const found = [
-    ...warnings,
-    ...(strict ? promoteWarnings(inspected.diagnostics) : inspected.diagnostics),
-  ];
-  if (hasErrors(found)) return { ...failed(1, found), sources };
-  checks.progress('Writing the bundle');
-  const carried = asPlanned(inspected.tools);
-  const planned = buildPlans(parsed.inventory);
-  const plans =
-    carried.length === 0 ? planned : planned.map((plan) => withDigest({ ...plan, tools: carried }));
+
+  const parsed = applyStrict(parseInventory(text, file, getLostHosts(request)), request.strict);
+  if (!parsed.ok) return { ...reportProblems(parsed.diagnostics), sources };
+
+  const inspected = applyStrict(findTools(request, checks), request.strict);
+  const warnings = [...parsed.diagnostics, ...inspected.diagnostics];
+  if (!inspected.ok) return { ...reportProblems(warnings), sources };
+
+  const plans = buildPlans(parsed.inventory, inspected.tools);
   const files = withTools(emitBundle(plans, text, loadTemplates()), toolFiles(inspected.tools));
-  const delivery = await deliverBundle(files, place, checks);
-  return { ...outcome(plans, found, delivery, inspected.tools), sources };
+
+  const destination = request.destination ?? getDefaultDestination(file, parsed.inventory);
+  const delivery = await deliverBundle(files, destination, checks);
+  const report = summarizeDelivery(delivery, plans, inspected.tools);
+  return { ...report, diagnostics: [...warnings, ...report.diagnostics], sources };
+}
+
+/** Without --lost, a comparison assumes the losses that the existing bundle was compiled for. */
+function getLostHosts({ lost, destination }: CompileRequest): readonly string[] {
+  if (lost.length > 0 || !destination?.compareOnly) return lost;
+  return inferCompileOptions(destination.directory).lost;
+}
+
+/** Without --tools, a comparison assumes the tools that the existing bundle lists. */
+function findTools({ tools = null, destination }: CompileRequest, checks: Checks): Inspected {
+  if (tools !== null) {
+    checks.progress('Checking the tools');
+    return inspectTools(tools);
+  }
+  if (!destination?.compareOnly) return { ok: true, tools: [], diagnostics: [] };
+  const { directory } = destination;
+  return findPlannedTools(directory, inferCompileOptions(directory).tools ?? []);
+}
+
+function getDefaultDestination(file: string, { cluster }: Inventory): Destination {
+  return { directory: join(dirname(file), cluster), compareOnly: false };
+}
+
+/** The plans of a valid inventory: one, or before an incident one for each candidate. */
+export function buildPlans(
+  inventory: Inventory,
+  tools: readonly FoundTool[] = [],
+): readonly Plan[] {
+  const quorum = assessQuorum(inventory);
+  return listRecoveryCandidates(inventory)
+    .map((choice) => buildPlan(inventory, quorum, choice))
+    .map((plan) => (tools.length === 0 ? plan : withDigest({ ...plan, tools: asPlanned(tools) })));
 }
 
 /** Regenerates a bundle from its plan.json. */
@@ -125,22 +134,45 @@ export async function emitFromPlan(
   checks: Checks,
 ): Promise<CompileResult> {
   const read = await readPlanFile(file);
-  if (!read.ok) return read.outcome;
-  const lintProblem = await checkLintOptions(checks);
-  if (lintProblem !== null) return failed(2, [lintProblem]);
-  // Carry over the inventory if it is next to the plan.
-  const next = join(dirname(file), 'inventory.json');
-  const inventory = exists(next) ? await readInput(next) : null;
-  if (inventory !== null && typeof inventory !== 'string') return failed(2, [inventory]);
+  if (!read.ok) return read.report;
+  const { plan } = read;
+
+  const inventory = await readInventoryOfPlan(plan, file);
+  if (!inventory.ok) return inventory.report;
+
+  const inspected = findPlannedTools(dirname(file), plan.tools ?? []);
+  if (!inspected.ok) return reportCannotRun(inspected.diagnostics);
+
+  const emitted = emitPlanBundle(plan, inventory.text, loadTemplates());
+  const files = withTools(emitted, toolFiles(inspected.tools));
+  const delivery = await deliverBundle(files, destination, checks);
+  return summarizeDelivery(delivery, [plan], inspected.tools);
+}
+
+/** A file that cannot be read and one that is invalid end the command with different statuses. */
+type FileResult<Success> = Result<Success, { report: Report<never> }>;
+
+export async function readPlanFile(file: string): Promise<FileResult<{ plan: Plan }>> {
+  const input = await readInputText(file, planLimit);
+  if (!input.ok) return { ok: false, report: reportCannotRun(input.diagnostics) };
+  // The schema of a plan is large, and compiling an inventory does not need it.
+  const { readPlan } = await import('../plan/read.ts');
+  const read = readPlan(input.text, inputName(file));
+  return read.ok ? read : { ok: false, report: reportProblems(read.diagnostics) };
+}
+
+/** Reads the inventory next to a plan. The text is null if there is none. */
+async function readInventoryOfPlan(
+  plan: Plan,
+  planFile: string,
+): Promise<FileResult<{ text: string | null }>> {
+  const file = join(dirname(planFile), 'inventory.json');
+  if (!exists(file)) return { ok: true, text: null };
+  const input = await readInputText(file);
+  if (!input.ok) return { ok: false, report: reportCannotRun(input.diagnostics) };
   const { isCompiledFrom } = await import('../plan/source.ts');
-  if (inventory !== null && !isCompiledFrom(read.plan, inventory, next)) {
-    return failed(1, [foreignInventory(next, file)]);
-  }
-  const { tools, diagnostics } = findPlannedTools(dirname(file), read.plan.tools ?? []);
-  if (hasErrors(diagnostics)) return failed(2, diagnostics);
-  checks.progress('Writing the bundle');
-  const files = withTools(emitPlanBundle(read.plan, inventory, loadTemplates()), toolFiles(tools));
-  return outcome([read.plan], [], await deliverBundle(files, destination, checks), tools);
+  if (isCompiledFrom(plan, input.text, file)) return input;
+  return { ok: false, report: reportProblems([foreignInventory(file, planFile)]) };
 }
 
 function foreignInventory(file: string, plan: string): Diagnostic {
@@ -151,43 +183,17 @@ function foreignInventory(file: string, plan: string): Diagnostic {
   });
 }
 
-/** Fails early on an unusable --shellcheck. */
-async function checkLintOptions(checks: Checks): Promise<Diagnostic | null> {
-  if (!checks.enabled || checks.shellcheck === null) return null;
-  return (await import('../check/check.ts')).checkShellcheckOption(checks.shellcheck);
-}
-
-export async function readPlanFile(
-  file: string,
-): Promise<
-  | { readonly ok: true; readonly plan: Plan }
-  | { readonly ok: false; readonly outcome: CompileResult }
-> {
-  const text = await readInput(file, planLimit);
-  if (typeof text !== 'string') return { ok: false, outcome: failed(2, [text]) };
-  // The schema of a plan is large, and compiling an inventory does not need it.
-  const { readPlan } = await import('../plan/read.ts');
-  const read = readPlan(text, inputName(file));
-  return read.ok ? read : { ok: false, outcome: failed(1, read.diagnostics) };
-}
-
-/** The plans of a valid inventory: one, or before an incident one for each candidate. */
-export function buildPlans(inventory: Inventory): readonly Plan[] {
-  const quorum = assessQuorum(inventory);
-  return listRecoveryCandidates(inventory).map((choice) => buildPlan(inventory, quorum, choice));
-}
-
-function outcome(
+function summarizeDelivery(
+  { result, ...report }: Report<DeliveredBundle>,
   plans: readonly Plan[],
-  warnings: readonly Diagnostic[],
-  { exit, diagnostics, delivered, diff }: Delivery,
-  found: readonly FoundTool[],
+  tools: readonly FoundTool[],
 ): CompileResult {
-  const tools = found.map(({ file, ...tool }) => tool);
-  const result =
-    delivered === null ? null : { ...delivered, plans: plans.map(summarizePlan), tools };
-  const shown = diff === undefined ? {} : { diff };
-  return { exit, diagnostics: [...warnings, ...diagnostics], result, ...shown };
+  if (result === null) return { ...report, result };
+  const summaries = {
+    plans: plans.map(summarizePlan),
+    tools: tools.map(({ file, ...tool }) => tool),
+  };
+  return { ...report, result: { ...result, ...summaries } };
 }
 
 function summarizePlan(plan: Plan): PlanSummary {
@@ -198,8 +204,4 @@ function summarizePlan(plan: Plan): PlanSummary {
     quorum: plan.quorum.words,
     first: plan.scripts[0]?.path ?? '',
   };
-}
-
-function failed(exit: 1 | 2, diagnostics: readonly Diagnostic[]): CompileResult {
-  return { exit, diagnostics, result: null };
 }

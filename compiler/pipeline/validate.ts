@@ -2,18 +2,15 @@
 
 import { assessQuorum, chooseRecoveryHost, type Quorum } from '../cluster/quorum.ts';
 import type { Code } from '../diagnostics/codes.ts';
-import { type Diagnostic, hasErrors, promoteWarnings } from '../diagnostics/diagnostic.ts';
+import {
+  applyStrict,
+  type Report,
+  reportCannotRun,
+  reportProblems,
+} from '../diagnostics/result.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import type { Inventory } from '../inventory/schema.ts';
-import { inputName, readInput } from '../io/read.ts';
-
-/** `exit` is 0 on success, 1 if problems were found and 2 if the command could not run. */
-export interface Inspection<Result> {
-  readonly exit: 0 | 1 | 2;
-  readonly diagnostics: readonly Diagnostic[];
-  readonly sources: ReadonlyMap<string, string>;
-  readonly result: Result | null;
-}
+import { inputName, readInputText } from '../io/read.ts';
 
 export interface Validity {
   readonly file: string;
@@ -27,7 +24,7 @@ export async function validateInventoryFile(
   given: string,
   lost: readonly string[],
   strict: boolean,
-): Promise<Inspection<Validity>> {
+): Promise<Report<Validity>> {
   const file = inputName(given);
   return inspect(given, lost, strict, new Set(), (inventory) => {
     const { servers, words } = assessQuorum(inventory);
@@ -54,7 +51,7 @@ const recoveryOnlyCodes: ReadonlySet<Code> = new Set([
 export async function reportQuorum(
   file: string,
   lost: readonly string[],
-): Promise<Inspection<QuorumReport>> {
+): Promise<Report<QuorumReport>> {
   return inspect(file, lost, false, recoveryOnlyCodes, (inventory) => {
     const quorum = assessQuorum(inventory);
     const isLost = quorum.verdict === 'lost';
@@ -68,21 +65,18 @@ export async function reportQuorum(
   });
 }
 
-async function inspect<Result>(
+async function inspect<Summary>(
   given: string,
   lost: readonly string[],
   strict: boolean,
   irrelevant: ReadonlySet<Code>,
-  of: (inventory: Inventory) => Result,
-): Promise<Inspection<Result>> {
+  summarize: (inventory: Inventory) => Summary,
+): Promise<Report<Summary>> {
   const file = inputName(given);
-  const text = await readInput(given);
-  if (typeof text !== 'string') {
-    return { exit: 2, diagnostics: [text], sources: new Map(), result: null };
-  }
-  const sources = new Map([[file, text]]);
-  const parsed = parseInventory(text, file, lost, irrelevant);
-  const diagnostics = strict ? promoteWarnings(parsed.diagnostics) : parsed.diagnostics;
-  if (!parsed.ok || hasErrors(diagnostics)) return { exit: 1, diagnostics, sources, result: null };
-  return { exit: 0, diagnostics, sources, result: of(parsed.inventory) };
+  const input = await readInputText(given);
+  if (!input.ok) return reportCannotRun(input.diagnostics);
+  const sources = new Map([[file, input.text]]);
+  const parsed = applyStrict(parseInventory(input.text, file, lost, irrelevant), strict);
+  if (!parsed.ok) return { ...reportProblems(parsed.diagnostics), sources };
+  return { exit: 0, diagnostics: parsed.diagnostics, sources, result: summarize(parsed.inventory) };
 }

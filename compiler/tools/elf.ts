@@ -1,8 +1,9 @@
 // Reads the architecture and shared library dependencies of an ELF binary.
 
+import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
 import type { Architecture } from './tool.ts';
 
-export interface Elf {
+interface Elf {
   readonly architecture: Architecture;
   /** The loader and the libraries that the machine must have; empty for a static program. */
   readonly needed: readonly string[];
@@ -31,27 +32,28 @@ interface Segment {
   readonly size: number;
 }
 
-/** Parses a 64-bit little-endian ELF executable, or returns why the file is not one. */
-export function readElf(bytes: Buffer): Elf | string {
-  if (bytes.subarray(0, 2).toString('latin1') === '#!') return 'it is a script';
-  if (bytes.subarray(0, 4).toString('latin1') !== '\u007fELF') return 'it is not an ELF program';
-  if (bytes.length < 64) return 'it is truncated';
-  if (bytes[4] !== 2 || bytes[5] !== 1) return 'it is not for a 64-bit little-endian machine';
+/** Parses a 64-bit little-endian ELF executable. */
+export function readElf(bytes: Buffer): Result<Elf, Reason> {
+  if (bytes.subarray(0, 2).toString('latin1') === '#!') return failBecause('it is a script');
+  if (bytes.subarray(0, 4).toString('latin1') !== '\u007fELF')
+    return failBecause('it is not an ELF program');
+  if (bytes.length < 64) return failBecause('it is truncated');
+  if (bytes[4] !== 2 || bytes[5] !== 1)
+    return failBecause('it is not for a 64-bit little-endian machine');
   const kind = bytes.readUInt16LE(16);
-  if (kind !== 2 && kind !== 3) return 'it is an ELF file, but not an executable';
+  if (kind !== 2 && kind !== 3) return failBecause('it is an ELF file, but not an executable');
   const machine = bytes.readUInt16LE(18);
   const architecture = machines.get(machine);
   if (architecture === undefined)
-    return `it is for an unsupported architecture (ELF machine ${machine})`;
+    return failBecause(`it is for an unsupported architecture (ELF machine ${machine})`);
   const segments = segmentsOf(bytes);
-  if (segments === null) return 'it is truncated or corrupt';
+  if (segments === null) return failBecause('it is truncated or corrupt');
   const loader = segments
     .filter(({ type }) => type === interpreter)
     .map(({ offset, size }) => textAt(bytes, offset, size));
   const libraries = librariesOf(bytes, segments);
-  return libraries === null
-    ? 'it is truncated or corrupt'
-    : { architecture, needed: [...loader, ...libraries] };
+  if (libraries === null) return failBecause('it is truncated or corrupt');
+  return { ok: true, architecture, needed: [...loader, ...libraries] };
 }
 
 function segmentsOf(bytes: Buffer): readonly Segment[] | null {

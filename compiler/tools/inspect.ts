@@ -3,7 +3,8 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createDiagnosticFactory, type Diagnostic, hasErrors } from '../diagnostics/diagnostic.ts';
-import { readRegularFile } from '../io/read.ts';
+import { fail, listFailures, type Result } from '../diagnostics/result.ts';
+import { readFileBytes } from '../io/read.ts';
 import { sha256 } from '../io/sha256.ts';
 import { readElf } from './elf.ts';
 import {
@@ -22,11 +23,8 @@ export interface FoundTool extends BundledTool {
   readonly ran: boolean;
 }
 
-/** The tools that go into a bundle; none if there are errors. */
-export interface Inspected {
-  readonly tools: readonly FoundTool[];
-  readonly diagnostics: readonly Diagnostic[];
-}
+/** The tools that go into a bundle, and any warnings. */
+export type Inspected = Result<{ tools: readonly FoundTool[]; diagnostics: readonly Diagnostic[] }>;
 
 /** An etcd binary is about 30 MB. */
 const maxToolBytes = 256 * 1024 * 1024;
@@ -39,18 +37,19 @@ const nameForm = /^(etcd|etcdctl|etcdutl|jq|age)(?:-linux-?(?:amd64|x86_64|64|ar
 
 /** Finds and checks the tools in a directory. Links are not followed; other files are left alone. */
 export function inspectTools(directory: string): Inspected {
-  const paths = findCandidates(directory);
-  if ('code' in paths) return { tools: [], diagnostics: [paths] };
-  const results = paths.map(({ path, name }) => inspect(path, name));
-  const found = results.flatMap((each) => ('tool' in each ? [each.tool] : []));
+  const listed = findCandidates(directory);
+  if (!listed.ok) return listed;
+  const results = listed.candidates.map(({ path, name }) => inspect(path, name));
+  const found = results.flatMap((each) => (each.ok ? [each.tool] : []));
   const diagnostics = [
     ...results.flatMap((each) => each.diagnostics),
     ...checkDuplicates(found),
-    ...(results.some((each) => hasErrors(each.diagnostics)) ? [] : checkComplete(directory, found)),
+    ...(results.every(({ ok }) => ok) ? checkComplete(directory, found) : []),
   ];
+  if (hasErrors(diagnostics)) return fail(...diagnostics);
   const tools = new Map(found.map((tool) => [toolPath(tool), tool]));
   const sorted = [...tools].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, tool]) => tool);
-  return { tools: hasErrors(diagnostics) ? [] : sorted, diagnostics };
+  return { ok: true, tools: sorted, diagnostics };
 }
 
 export function asPlanned(tools: readonly FoundTool[]): readonly BundledTool[] {
@@ -65,8 +64,8 @@ export function asPlanned(tools: readonly FoundTool[]): readonly BundledTool[] {
 /** Reads the binaries. Throws if one changed after inspection. */
 export function* toolFiles(tools: readonly FoundTool[]): Generator<ToolFile> {
   for (const tool of tools) {
-    const read = readRegularFile(tool.file, maxToolBytes);
-    if (typeof read === 'string') throw new Error(`${tool.file}: ${read}`);
+    const read = readFileBytes(tool.file, maxToolBytes);
+    if (!read.ok) throw new Error(`${tool.file}: ${read.reason}`);
     const { bytes } = read;
     if (sha256(bytes) !== tool.sha256)
       throw new Error(`${tool.file} changed after it was inspected`);
@@ -76,27 +75,28 @@ export function* toolFiles(tools: readonly FoundTool[]): Generator<ToolFile> {
 
 /** Finds and verifies a plan's tools next to plan.json, or one level up in a pre-incident bundle. */
 export function findPlannedTools(folder: string, tools: readonly BundledTool[]): Inspected {
-  const results = tools.map((tool): FoundTool | Diagnostic => {
+  const results = tools.map((tool): Result<{ tool: FoundTool }> => {
     const path = toolPath(tool);
     const places = [join(folder, path), join(folder, '..', path)];
     for (const file of places) {
-      const read = readRegularFile(file, maxToolBytes);
-      if (typeof read === 'string') continue;
-      if (sha256(read.bytes) === tool.sha256) return { ...tool, file, ran: false };
-      return problem('TOOL009', file, `the plan expects sha256:${tool.sha256} for ${path}`);
+      const read = readFileBytes(file, maxToolBytes);
+      if (!read.ok) continue;
+      if (sha256(read.bytes) === tool.sha256)
+        return { ok: true, tool: { ...tool, file, ran: false } };
+      return fail(problem('TOOL009', file, `the plan expects sha256:${tool.sha256} for ${path}`));
     }
-    return problem('TOOL009', places[0] ?? path, `${path} is listed in the plan but missing`);
+    return fail(problem('TOOL009', places[0] ?? path, `${path} is listed in the plan but missing`));
   });
-  return {
-    tools: results.flatMap((each) => ('code' in each ? [] : [each])),
-    diagnostics: results.flatMap((each) => ('code' in each ? [each] : [])),
-  };
+  const failures = listFailures(results);
+  if (failures.length > 0) return fail(...failures);
+  const found = results.flatMap((each) => (each.ok ? [each.tool] : []));
+  return { ok: true, tools: found, diagnostics: [] };
 }
 
 type Candidate = { readonly path: string; readonly name: ToolName };
 
 /** Lists the files that are named like a tool. */
-function findCandidates(directory: string): readonly Candidate[] | Diagnostic {
+function findCandidates(directory: string): Result<{ candidates: readonly Candidate[] }> {
   const found: Candidate[] = [];
   let entries = 0;
   const walk = (folder: string, depth: number): void => {
@@ -117,45 +117,43 @@ function findCandidates(directory: string): readonly Candidate[] | Diagnostic {
     walk(directory, 0);
   } catch (error) {
     const because = error instanceof Error ? error.message : String(error);
-    return problem('TOOL001', directory, `the tools in ${directory} cannot be read: ${because}`);
+    return fail(
+      problem('TOOL001', directory, `the tools in ${directory} cannot be read: ${because}`),
+    );
   }
-  return found.sort((a, b) => (a.path < b.path ? -1 : 1));
+  return { ok: true, candidates: found.sort((a, b) => (a.path < b.path ? -1 : 1)) };
 }
 
 function inspect(
   file: string,
   name: ToolName,
-):
-  | { readonly diagnostics: readonly Diagnostic[] }
-  | {
-      readonly diagnostics: readonly Diagnostic[];
-      readonly tool: FoundTool;
-    } {
-  const read = readRegularFile(file, maxToolBytes);
-  if (typeof read === 'string') {
-    return { diagnostics: [problem('TOOL003', file, `${name} cannot be used: ${read}`)] };
+): Result<{ tool: FoundTool; diagnostics: readonly Diagnostic[] }> {
+  const read = readFileBytes(file, maxToolBytes);
+  if (!read.ok) {
+    return fail(problem('TOOL003', file, `${name} cannot be used: ${read.reason}`));
   }
   const { bytes } = read;
   const elf = readElf(bytes);
-  if (typeof elf === 'string') {
-    return { diagnostics: [problem('TOOL004', file, `${name} cannot be used: ${elf}`)] };
+  if (!elf.ok) {
+    return fail(problem('TOOL004', file, `${name} cannot be used: ${elf.reason}`));
   }
   const { architecture, needed } = elf;
   const found = detectVersion(name, architecture, bytes);
-  if (typeof found === 'string') {
-    return {
-      diagnostics: [problem('TOOL007', file, `cannot determine the version of ${name}: ${found}`)],
-    };
+  if (!found.ok) {
+    return fail(
+      problem('TOOL007', file, `cannot determine the version of ${name}: ${found.reason}`),
+    );
   }
   if (!isSupportedVersion(name, found.version)) {
     const wanted = describeSupportedVersions(name);
     const what = `${name} is ${found.version}, but ${wanted} is required`;
-    return { diagnostics: [problem('TOOL006', file, what)] };
+    return fail(problem('TOOL006', file, what));
   }
-  const tool = { name, architecture, ...found, sha256: sha256(bytes), file };
+  const { version, ran } = found;
+  const tool = { name, architecture, version, ran, sha256: sha256(bytes), file };
   const libraries = needed.join(', ');
   const warning = problem('TOOL008', file, `${name} for ${architecture} needs ${libraries}`);
-  return { diagnostics: needed.length > 0 ? [warning] : [], tool };
+  return { ok: true, diagnostics: needed.length > 0 ? [warning] : [], tool };
 }
 
 /** Reports different binaries for the same tool and architecture. */

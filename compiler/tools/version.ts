@@ -4,12 +4,11 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
 import type { Architecture, ToolName } from './tool.ts';
 
-export interface FoundVersion {
-  readonly version: string;
-  readonly ran: boolean;
-}
+/** `ran` is false if the version was read from the binary. */
+type FoundVersion = Result<{ version: string; ran: boolean }, Reason>;
 
 /** Generous limits for printing a version. */
 const timeoutMs = 10_000;
@@ -34,22 +33,23 @@ const embeddedVersions: Readonly<Record<ToolName, RegExp>> = {
   age: /(?:mod\tfilippo\.io\/age\t|main\.Version=)v?(\d+\.\d+\.\d+)/gu,
 };
 
-/** Returns the version, or the reason why it is unknown. */
 export function detectVersion(
   name: ToolName,
   architecture: Architecture,
   bytes: Buffer,
-): FoundVersion | string {
+): FoundVersion {
   const here = { x64: 'amd64', arm64: 'arm64' }[process.arch as string];
   if (process.platform === 'linux' && here === architecture) return run(name, bytes);
   const version = readEmbeddedVersion(name, bytes);
   return version === null
-    ? `this ${architecture} binary cannot run here and has no unambiguous embedded version`
-    : { version, ran: false };
+    ? failBecause(
+        `this ${architecture} binary cannot run here and has no unambiguous embedded version`,
+      )
+    : { ok: true, version, ran: false };
 }
 
 /** Runs a private copy of the inspected bytes, with no environment or input. */
-function run(name: ToolName, bytes: Buffer): FoundVersion | string {
+function run(name: ToolName, bytes: Buffer): FoundVersion {
   const { argument, answer } = versionCommands[name];
   const folder = mkdtempSync(join(tmpdir(), 'plan-tool-'));
   try {
@@ -67,13 +67,17 @@ function run(name: ToolName, bytes: Buffer): FoundVersion | string {
     // The temporary directory may be mounted noexec.
     if (ran.error !== undefined && 'code' in ran.error && ran.error.code === 'EACCES') {
       const version = readEmbeddedVersion(name, bytes);
-      return version === null ? `${folder} cannot run programs` : { version, ran: false };
+      return version === null
+        ? failBecause(`${folder} cannot run programs`)
+        : { ok: true, version, ran: false };
     }
     const version = answer.exec(ran.stdout ?? '')?.[1];
-    if (ran.status === 0 && version !== undefined) return { version, ran: true };
+    if (ran.status === 0 && version !== undefined) return { ok: true, version, ran: true };
     const output = `${ran.stdout ?? ''}${ran.stderr ?? ''}`.trim().split('\n')[0] ?? '';
     const end = ran.error?.message ?? `status ${ran.status ?? ran.signal}`;
-    return `"${name} ${argument}" exited with ${end}${output === '' ? '' : `: ${output.slice(0, 200)}`}`;
+    return failBecause(
+      `"${name} ${argument}" exited with ${end}${output === '' ? '' : `: ${output.slice(0, 200)}`}`,
+    );
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

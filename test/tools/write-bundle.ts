@@ -5,7 +5,7 @@ import { deliverBundle } from '../../compiler/bundle/deliver.ts';
 
 /** Writes a bundle. Throws if it cannot be written. */
 export async function writeBundle(directory: string, files: Contents): Promise<void> {
-  const { diagnostics, delivered } = await deliverBundle(
+  const { diagnostics, result: delivered } = await deliverBundle(
     files,
     { directory, compareOnly: false, diff: false },
     { enabled: false, shellcheck: null, required: false, progress: () => {} },

@@ -53,7 +53,7 @@ function delivered(target: string, some: Files = one) {
 
 /** Writes the files, and returns what became of the directory. */
 async function write(target: string, some: Files = one): Promise<string> {
-  const { delivered: done, diagnostics } = await delivered(target, some);
+  const { result: done, diagnostics } = await delivered(target, some);
   return done?.state ?? diagnostics.map(({ code, what }) => `${code} ${what}`).join('\n');
 }
 
@@ -100,7 +100,7 @@ test('uses an empty directory, keeps an identical bundle, and replaces a differe
 
 test('a replaced bundle is kept in full, and reported', async () => {
   const target = join(place, 'out');
-  const replaced = async (some: Files) => (await delivered(target, some)).delivered?.replaced;
+  const replaced = async (some: Files) => (await delivered(target, some)).result?.replaced;
   expect(await replaced(early)).toBeNull();
   expect(await replaced(early)).toBeNull();
   const manifest = sha256(early.at(-1)?.text ?? '');

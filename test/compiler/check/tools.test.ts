@@ -4,9 +4,10 @@ import { join, relative } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { checkSyntax } from '../../../compiler/check/bash.ts';
 import { checkScripts } from '../../../compiler/check/check.ts';
-import { findShellcheckProblem } from '../../../compiler/check/find-shellcheck.ts';
+import { resolveShellcheck } from '../../../compiler/check/find-shellcheck.ts';
 import { readDistinctScripts } from '../../../compiler/check/shapes.ts';
 import { lintScripts } from '../../../compiler/check/shellcheck.ts';
+import { unwrap } from '../../tools/unwrap.ts';
 
 const good = '#!/usr/bin/env bash\nprintf \'%s\\n\' "$1"\n';
 let folder = '';
@@ -20,8 +21,8 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true }));
 
 test('every script passes bash -n', async () => {
-  expect(await checkSyntax(folder, ['good.sh', 'sloppy.sh'])).toEqual([]);
-  expect(await checkSyntax(folder, ['good.sh', 'broken.sh'])).toMatchObject([
+  expect(await checkSyntax(folder, ['good.sh', 'sloppy.sh'])).toEqual({ ok: true, findings: [] });
+  expect(unwrap(await checkSyntax(folder, ['good.sh', 'broken.sh'])).findings).toMatchObject([
     { code: 'CHK001', file: 'broken.sh', line: 4 },
   ]);
 });
@@ -54,13 +55,17 @@ test('a missing ShellCheck is reported in one line, after a single short downloa
   const silence = join(folder, 'silence.cjs');
   writeFileSync(silence, 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);\n');
   vi.stubEnv('NODE_OPTIONS', `--require "${silence}"`);
-  const checks = { enabled: true, shellcheck: null, required: false, progress: () => {} };
+  const announce = vi.fn();
+  const checks = { enabled: true, shellcheck: null, required: false, progress: () => {}, announce };
   const began = performance.now();
   const first = await checkScripts(folder, ['good.sh'], checks);
   expect(performance.now() - began).toBeLessThan(15_000);
   const again = performance.now();
   const second = await checkScripts(folder, ['good.sh'], checks);
   expect(performance.now() - again).toBeLessThan(2_000);
+  expect(announce.mock.calls).toEqual([
+    [expect.stringContaining('downloading it from github.com')],
+  ]);
   expect([first.diagnostics, second]).toEqual([[], first]);
   expect(first.linter).toMatchObject({
     because: expect.stringMatching(/^ShellCheck is not installed/u),
@@ -149,7 +154,10 @@ describe('a ShellCheck chosen by the user', () => {
     ['is a directory', () => folder, /it is not a file/u],
     ['is not executable', () => join(folder, 'good.sh'), /it is not executable/u],
   ])('%s: detected before anything is written', async (_, given, want) => {
-    expect(await findShellcheckProblem(given())).toMatch(want);
+    expect(await resolveShellcheck(given())).toEqual({
+      ok: false,
+      reason: expect.stringMatching(want),
+    });
     const { linter } = await lintScripts(folder, ['good.sh'], { given: given() });
     expect(linter).toMatchObject({ found: false, because: expect.stringMatching(want) });
   });

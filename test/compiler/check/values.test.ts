@@ -79,7 +79,7 @@ release.each(['0.8.0', '0.11.0'])(
       new URL(`../../../.cache/shellcheck/${version}/shellcheck`, import.meta.url),
     );
     const files = filesOf((n) => (odd[n % odd.length] ?? '').replaceAll('N', String(n)));
-    const { diagnostics, delivered } = await deliverBundle(
+    const { diagnostics, result: delivered } = await deliverBundle(
       files,
       { directory: join(place, version), compareOnly: false },
       { enabled: true, shellcheck, required: true, progress: () => {} },

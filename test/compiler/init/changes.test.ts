@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { compareWithCluster } from '../../../compiler/init/changes.ts';
 import { readHostFacts } from '../../../compiler/init/hosts.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { unwrap } from '../../tools/unwrap.ts';
 
 /** Compares a changed inventory with a cluster that was queried at http://host-1:3000. */
 function compare(settings: object, firstHost: object) {
@@ -22,10 +23,13 @@ function compare(settings: object, firstHost: object) {
     ...(index === 0 ? firstHost : {}),
   }));
   const parsed = parseInventory(JSON.stringify({ cluster: 'lab', hosts, ...settings }), 'i.json');
-  const facts = readHostFacts(entries, 'api');
-  if (!parsed.ok || typeof facts === 'string') throw new Error(JSON.stringify([parsed, facts]));
+  const { facts } = unwrap(readHostFacts(entries, 'api'));
   const reported = facts.hosts.map((host, index) => (index ? host : { ...host, apiPort: 3000 }));
-  return compareWithCluster(parsed.inventory, { ...facts, scheme: 'http', hosts: reported });
+  return compareWithCluster(unwrap(parsed).inventory, {
+    ...facts,
+    scheme: 'http',
+    hosts: reported,
+  });
 }
 
 const https = { scheme: 'https', caCert: '/a', clientCert: '/b', clientKey: '/c' };

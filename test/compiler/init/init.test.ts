@@ -11,6 +11,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vite
 import { readApiFacts } from '../../../compiler/init/api.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { inventorySchema } from '../../../compiler/inventory/schema.ts';
+import { unwrap } from '../../tools/unwrap.ts';
 import { type Built, built } from '../built.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
@@ -234,8 +235,7 @@ describe('from an API', () => {
     );
     const port = await listening(createServer(api([], { '/v1/hosts': [200, { hosts }] })));
     const url = new URL(`http://127.0.0.1:${port}`);
-    const facts = await readApiFacts({ url, certificates: {}, limit: 60_000 });
-    if (!('hosts' in facts)) throw new Error(facts.what);
+    const { facts } = unwrap(await readApiFacts({ url, certificates: {}, limit: 60_000 }));
     const want = direct ? port : undefined;
     expect(facts.hosts.map(({ apiPort }) => apiPort)).toEqual([want, undefined, undefined]);
   });
@@ -323,8 +323,12 @@ describe('from an API', () => {
     const problem = await readApiFacts({ url, certificates: {}, limit: 500 });
     expect(performance.now() - began).toBeLessThan(20_000);
     expect(problem).toMatchObject({
-      what: `${url.href}v1/hosts timed out after 0.5 s, although it accepted the connection`,
-      why: 'The API hangs when etcd has no quorum.',
+      diagnostics: [
+        {
+          what: `${url.href}v1/hosts timed out after 0.5 s, although it accepted the connection`,
+          why: 'The API hangs when etcd has no quorum.',
+        },
+      ],
     });
   });
 
@@ -340,7 +344,9 @@ describe('from an API', () => {
     );
     const url = new URL(`http://127.0.0.1:${port}`);
     const problem = await readApiFacts({ url, certificates: {}, limit: 60_000 });
-    expect(problem).toMatchObject({ what: expect.stringContaining('more than 16 MiB') });
+    expect(problem).toMatchObject({
+      diagnostics: [{ what: expect.stringContaining('more than 16 MiB') }],
+    });
   });
 
   test('asks one more question if only the host list is available', async () => {

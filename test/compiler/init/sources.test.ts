@@ -7,6 +7,7 @@ import { readHostFacts } from '../../../compiler/init/hosts.ts';
 import { buildInventory } from '../../../compiler/init/merge.ts';
 import { readStackFacts } from '../../../compiler/init/stack.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { unwrap } from '../../tools/unwrap.ts';
 
 interface Exchange {
   readonly path: string;
@@ -22,15 +23,11 @@ function recorded(version: string): unknown {
 }
 
 function hosts(value: unknown, source = 'hosts.json'): Facts {
-  const facts = readHostFacts(value, source);
-  if (typeof facts === 'string') throw new Error(facts);
-  return facts;
+  return unwrap(readHostFacts(value, source)).facts;
 }
 
 function stack(text: string, source = 'stack.yaml'): Facts {
-  const facts = readStackFacts(text, source);
-  if ('authority' in facts) return facts;
-  throw new Error(JSON.stringify(facts));
+  return unwrap(readStackFacts(text, source)).facts;
 }
 
 const given = { cluster: 'acme', writtenBy: 'plan init 0' };
@@ -134,7 +131,7 @@ describe('GET /v1/hosts', () => {
       /use swarm and systemd/u,
     ],
   ])('refused: %s', (_, value, want) => {
-    expect(readHostFacts(value, 'f')).toMatch(want);
+    expect(readHostFacts(value, 'f')).toEqual({ ok: false, reason: expect.stringMatching(want) });
   });
 });
 
@@ -280,7 +277,9 @@ describe('a stack file', () => {
       `services:\n  cp:\n    image: control-plane\n    ${deploy}\n`,
       'f',
     );
-    expect(problems).toMatchObject([{ what: `cp is one ${mode} service for all hosts` }]);
+    expect(problems).toMatchObject({
+      diagnostics: [{ what: `cp is one ${mode} service for all hosts` }],
+    });
     const bound = deploy.replace('}', ", placement: {constraints: ['node.hostname == h-1']}}");
     const text = `services:\n  cp:\n    image: control-plane\n    ${bound}\n`;
     expect(stack(text).hosts).toHaveLength(1);
@@ -345,9 +344,9 @@ services:
     ['nested merges', nestAliases((list) => `{<<: ${list}}`), /aliases expand to more than/u, 6],
   ])('refused: %s', (_, text, want, line) => {
     const problems = readStackFacts(text, 'f');
-    if ('authority' in problems) throw new Error('it was accepted');
-    expect(problems[0]?.what).toMatch(want);
-    expect(problems[0]?.position?.line ?? null).toBe(line);
+    if (problems.ok) throw new Error('it was accepted');
+    expect(problems.diagnostics[0]?.what).toMatch(want);
+    expect(problems.diagnostics[0]?.line).toBe(line);
   });
 });
 

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { readInput, readText } from '../../../compiler/io/read.ts';
+import { readBundleText, readInputText } from '../../../compiler/io/read.ts';
 
 const place = mkdtempSync(join(tmpdir(), 'plan text '));
 afterAll(() => rmSync(place, { recursive: true }));
@@ -12,8 +12,10 @@ afterAll(() => rmSync(place, { recursive: true }));
 async function readOf(bytes: Buffer): Promise<string> {
   const file = join(place, 'input.json');
   writeFileSync(file, bytes);
-  const text = await readInput(file);
-  return typeof text === 'string' ? text : text.what.replace(/.* cannot be read: /u, '');
+  const read = await readInputText(file);
+  return read.ok
+    ? read.text
+    : String(read.diagnostics[0]?.what).replace(/.* cannot be read: /u, '');
 }
 
 const text = '{"notes": "Café, naïve Größe – «l’été» 5 €"}\n';
@@ -55,5 +57,5 @@ describe('every encoding that editors write', () => {
 test('a file of a bundle is read byte for byte', () => {
   const file = join(place, 'SHA256SUMS');
   writeFileSync(file, '\ufeffx\r\n');
-  expect(readText(file)).toBe('\ufeffx\r\n');
+  expect(readBundleText(file)).toEqual({ ok: true, text: '\ufeffx\r\n' });
 });

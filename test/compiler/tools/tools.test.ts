@@ -18,6 +18,7 @@ import {
   isSupportedVersion,
   readEmbeddedVersion,
 } from '../../../compiler/tools/version.ts';
+import { unwrap } from '../../tools/unwrap.ts';
 import { planOf } from '../inventories.ts';
 import { commandHere, directoryOf, elsewhere, program, release } from './programs.ts';
 
@@ -32,7 +33,7 @@ describe('finding tools', () => {
     ['as released', prefixed(`etcd-v3.6.8-linux-${elsewhere}/`)],
     ['a bundle of tools', prefixed(`tools/${elsewhere}/`)],
   ])('%s', (_, files) => {
-    const { tools, diagnostics } = inspectTools(directoryOf(files));
+    const { tools, diagnostics } = unwrap(inspectTools(directoryOf(files)));
     expect(diagnostics).toEqual([]);
     expect(
       tools.map(({ name, architecture, version, ran }) => [name, architecture, version, ran]),
@@ -52,7 +53,7 @@ describe('finding tools', () => {
       'etcd-v3.6.8-linux-amd64.tar.gz': 'not read',
       'jq-macos-arm64': 'not read',
     });
-    const { tools, diagnostics } = inspectTools(root);
+    const { tools, diagnostics } = unwrap(inspectTools(root));
     expect(diagnostics).toEqual([]);
     expect(tools.at(-1)).toMatchObject({ name: 'jq', version: '1.8.1' });
   });
@@ -92,8 +93,8 @@ describe('rejected tools', () => {
     ['TOOL007', 'two versions', { ...release, jq: program('\x001.6\x00\x001.7\0') }],
     ['TOOL007', 'it runs here and says nothing', { ...release, etcdctl: commandHere('true') }],
   ])('%s: %s', (code, _, files) => {
-    const { tools, diagnostics } = inspectTools(directoryOf(files));
-    expect(tools).toEqual([]);
+    const { ok, diagnostics } = inspectTools(directoryOf(files));
+    expect(ok).toBe(false);
     expect(
       diagnostics.filter(({ severity }) => severity === 'error').map((each) => each.code),
     ).toEqual([code]);
@@ -130,9 +131,9 @@ describe('rejected tools', () => {
 test('a dynamically linked program lists its loader and libraries', () => {
   const bytes = program('', ['libjq.so.1', 'libc.so.6']);
   const needed = ['/lib/ld.so', 'libjq.so.1', 'libc.so.6'];
-  expect(readElf(bytes)).toEqual({ architecture: elsewhere, needed });
+  expect(readElf(bytes)).toEqual({ ok: true, architecture: elsewhere, needed });
   const root = directoryOf({ ...release, jq: program('\x001.6\0', ['libc.so.6']) });
-  const { tools, diagnostics } = inspectTools(root);
+  const { tools, diagnostics } = unwrap(inspectTools(root));
   expect(tools.length).toBe(4);
   expect(diagnostics.map(({ code, what }) => `${code} ${what}`)).toEqual([
     `TOOL008 jq for ${elsewhere} needs /lib/ld.so, libc.so.6`,
@@ -162,7 +163,7 @@ describe('the plan and its tools', () => {
   const plan = planOf({ servers: ['alive', 'lost', 'lost'] });
 
   test('the tools of a plan must be next to it or one level up, and unchanged', () => {
-    const { tools } = inspectTools(directoryOf({ ...release }));
+    const { tools } = unwrap(inspectTools(directoryOf({ ...release })));
     const planned = asPlanned(tools);
     const root = directoryOf(prefixed(`tools/${elsewhere}/`));
     expect(findPlannedTools(root, planned).diagnostics).toEqual([]);
@@ -179,7 +180,7 @@ describe('the plan and its tools', () => {
 
   test('a file that changes after it was checked is not bundled', () => {
     const root = directoryOf({ ...release });
-    const { tools } = inspectTools(root);
+    const { tools } = unwrap(inspectTools(root));
     expect([...toolFiles(tools)].map(({ path }) => path)).toContain(`tools/${elsewhere}/etcd`);
     writeFileSync(join(root, 'etcd'), program('other'));
     expect(() => [...toolFiles(tools)]).toThrow('changed after it was inspected');
@@ -187,7 +188,7 @@ describe('the plan and its tools', () => {
 
   test('plan.json without tools does not mention them; tools out of order are refused', () => {
     expect(serializePlan(plan)).not.toContain('"tools"');
-    const tools = asPlanned(inspectTools(directoryOf({ ...release })).tools);
+    const tools = asPlanned(unwrap(inspectTools(directoryOf({ ...release }))).tools);
     expect(readPlan(serializePlan(withDigest({ ...plan, tools })), 'plan.json').ok).toBe(true);
     const wrong = readPlan(
       serializePlan(withDigest({ ...plan, tools: [...tools].reverse() })),
@@ -202,7 +203,7 @@ describe('the plan and its tools', () => {
 
 test('a tool is bundled byte for byte', () => {
   const root = directoryOf({ ...release });
-  for (const { path, bytes, mode } of toolFiles(inspectTools(root).tools)) {
+  for (const { path, bytes, mode } of toolFiles(unwrap(inspectTools(root)).tools)) {
     expect(mode).toBe(0o755);
     expect(Buffer.from(bytes)).toEqual(readFileSync(join(root, path.split('/')[2] ?? '')));
   }

@@ -1,0 +1,59 @@
+// How errors are returned: a function that can fail returns a Result, and a command ends with a
+// Report. Only bugs and unexpected system errors are thrown.
+
+import { type Diagnostic, hasErrors, promoteWarnings } from './diagnostic.ts';
+
+interface Diagnosed {
+  readonly diagnostics: readonly Diagnostic[];
+}
+
+/** The failure of a function that leaves the diagnostic to its caller, such as `it is a script`. */
+export interface Reason {
+  readonly reason: string;
+}
+
+export type Result<Success, Failure = Diagnosed> =
+  | ({ readonly ok: true } & Readonly<Success>)
+  | ({ readonly ok: false } & Readonly<Failure>);
+
+export function fail(...diagnostics: readonly Diagnostic[]): Result<never> {
+  return { ok: false, diagnostics };
+}
+
+export function failBecause(reason: string): Result<never, Reason> {
+  return { ok: false, reason };
+}
+
+/** With --strict, a result that has warnings is a failure. */
+export function applyStrict<Success extends Diagnosed>(
+  result: Result<Success>,
+  strict: boolean,
+): Result<Success> {
+  if (!strict) return result;
+  const diagnostics = promoteWarnings(result.diagnostics);
+  return hasErrors(diagnostics) ? { ok: false, diagnostics } : result;
+}
+
+/** Returns the diagnostics of the results that failed. */
+export function listFailures(results: readonly Result<unknown>[]): readonly Diagnostic[] {
+  return results.flatMap((result) => (result.ok ? [] : result.diagnostics));
+}
+
+/** What a command prints, and its exit status. */
+export interface Report<Value> extends Diagnosed {
+  /** 0 on success, 1 if problems were found and 2 if the command could not run. */
+  readonly exit: 0 | 1 | 2;
+  readonly result: Value | null;
+  /** Source text by file name, for excerpts. */
+  readonly sources?: ReadonlyMap<string, string>;
+  /** The differences as a unified diff, if they were asked for. */
+  readonly diff?: string;
+}
+
+export function reportProblems(diagnostics: readonly Diagnostic[]): Report<never> {
+  return { exit: 1, diagnostics, result: null };
+}
+
+export function reportCannotRun(diagnostics: readonly Diagnostic[]): Report<never> {
+  return { exit: 2, diagnostics, result: null };
+}
