@@ -85,7 +85,7 @@ require_no_partial_rollback() {
 # What another recovery has set aside here may be the only complete data.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
-  for directory in plan-recovery/*; do
+  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
     if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
     host=$(get_host_of_recovery "${directory##*/}")
     if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
@@ -132,7 +132,7 @@ begin_run() {
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*; do
+  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi
