@@ -1,12 +1,13 @@
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$1"
   else
     print_line "${title}"
     "$@"

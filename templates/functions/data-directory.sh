@@ -72,6 +72,7 @@ set_aside() {
       target="${RUN_DIR}/attempt-${attempt}"
     done
     run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
     run mv -T -- "${name}" "${target}/${name}"
   done
 }
@@ -112,10 +113,14 @@ set_owner() {
   local original
   original=$(get_original_data_dir)
   if [[ "${OWNER}" != 'reference' ]]; then
+    # Change: chown -R ... ${directory}
     run chown -R "${OWNER}" -- "${directory}"
   elif [[ -e "${original}" ]]; then
     run chown -R --reference="${original}" -- "${directory}"
+    # Change: chmod ... ${directory}
     run chmod --reference="${original}" -- "${directory}"
+    # When: SELinux is enabled
+    # Change: chcon -R ... ${directory}
     if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
   fi
 }

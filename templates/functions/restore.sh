@@ -3,6 +3,7 @@ stage_restored_data() {
   local -a restore_options=("$@")
   local staging="${RUN_DIR}/half"
   run rm -rf -- "${staging:?}"
+  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db ... --initial-cluster ${HOST}=${PEER_URL} ... $*
   restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
   set_owner "${staging}"
   run find "${staging}" -exec sync -- '{}' +

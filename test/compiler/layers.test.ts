@@ -11,6 +11,7 @@ const root = fileURLToPath(new URL('../../compiler/', import.meta.url));
 const layers = [
   'package/',
   'text/',
+  'bash/',
   'diagnostics/',
   'io/',
   'cluster/',

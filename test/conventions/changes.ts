@@ -1,6 +1,7 @@
 // Finds the commands in a script that may change a host. Whatever is not known to be read-only counts as a change.
 
-import type { Calls } from './calls.ts';
+import { type Calls, unquote } from '../../compiler/bash/calls.ts';
+import type { Change } from '../../compiler/emit/changes/list.ts';
 
 /** Builtins and programs that change nothing. */
 const readOnlyCommands = new Set(
@@ -29,7 +30,8 @@ const readOnlyUses = [
 ];
 
 /** Functions that pass their arguments on to a program. They are judged where they are called. */
-const wrappers = /^(docker(_once|_retry)?|etcdctl(_timed|_within)?|systemctl|(api|http|etcd_http)_request)$/u;
+const wrappers =
+  /^(docker(_once|_retry)?|etcdctl(_timed|_within)?|systemctl|(api|http|etcd_http)_request)$/u;
 
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
@@ -81,7 +83,7 @@ export function findChanges(functions: Calls, mode: 'dry run' | 'apply'): readon
   for (const caller of reached) {
     for (const call of functions.get(caller) ?? []) {
       if (call.words[0] === skipped) continue;
-      const words = unwrap(call.words);
+      const words = unwrap(call.words.map(unquote));
       const [name = ''] = words;
       // Probes and steps are passed by name.
       if (isOwnFunction(name)) for (const word of words.filter(isOwnFunction)) reached.add(word);
@@ -94,4 +96,30 @@ export function findChanges(functions: Calls, mode: 'dry run' | 'apply'): readon
 function isReadOnly(words: readonly string[]): boolean {
   const command = words.join(' ');
   return readOnlyCommands.has(words[0] ?? '') || readOnlyUses.some((use) => use.test(command));
+}
+
+/** A program and its subcommand, called directly or through a wrapper. */
+const subcommand =
+  /^(docker|etcd|etcdctl|etcdutl|systemctl|ss)(?:_within \S+|_[a-z]+)?((?: [a-z][a-z-]*){0,2})(?= |$)/u;
+
+/** Finds the commands of a script that are missing from its list of changes, whether or not a test runs them. */
+export function findUnlistedCommands(
+  functions: Calls,
+  listed: readonly Change[],
+): readonly string[] {
+  return [...functions]
+    .filter(([caller]) => !wrappers.test(caller))
+    .flatMap(([caller, calls]) =>
+      calls.map(({ words }) => ({ caller, words: unwrap(words.map(unquote)) })),
+    )
+    .filter(
+      ({ words }) =>
+        !isReadOnly(words) && !(functions.has(words[0] ?? '') && !wrappers.test(words[0] ?? '')),
+    )
+    .flatMap(({ caller, words }) => {
+      const [, program, verbs] = subcommand.exec(words.join(' ')) ?? [];
+      const found = `${caller}: ${words.join(' ')}`;
+      if (program === undefined || harmless.some((pattern) => pattern.test(found))) return [];
+      return listed.some(({ command }) => command.startsWith(program + verbs)) ? [] : found;
+    });
 }

@@ -2,13 +2,14 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { readCalls, unquote } from '../../compiler/bash/calls.ts';
 import { assessQuorum, listRecoveryCandidates } from '../../compiler/cluster/quorum.ts';
+import { readChangeList } from '../../compiler/emit/changes/list.ts';
 import { createScriptEmitter } from '../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
 import { buildPlan } from '../../compiler/plan/build.ts';
-import { readCalls } from './calls.ts';
-import { findChanges, unwrap } from './changes.ts';
+import { findChanges, findUnlistedCommands, unwrap } from './changes.ts';
 
 const generated = new URL('../../generated/', import.meta.url);
 
@@ -36,7 +37,7 @@ const scripts = texts.map(readCalls);
 const commands = unique(
   scripts.flatMap((functions) =>
     [...functions].flatMap(([caller, calls]) =>
-      calls.map(({ words }) => `${caller}: ${unwrap(words).join(' ')}`),
+      calls.map(({ words }) => `${caller}: ${unwrap(words.map(unquote)).join(' ')}`),
     ),
   ),
 );
@@ -67,6 +68,13 @@ test('both rules find a change in a nested function, a probe and a redirection',
     act() { with_timeout 3 docker kill b; echo >c; run rm d; }`);
   expect(findChanges(script, 'dry run')).toEqual(['probe: touch a']);
   expect(findChanges(script, 'apply')).toEqual(['act: docker kill b', 'act: > c']);
+});
+
+test('every command that changes Docker, etcd or systemd has a "# Change:" comment on its way', () => {
+  const unlisted = scripts.flatMap((script, index) =>
+    findUnlistedCommands(script, readChangeList(texts[index] ?? '') ?? []),
+  );
+  expect(unique(unlisted)).toEqual([]);
 });
 
 test('no unreviewed text is executed, no secret is an argument, and no process is killed by name', () => {
@@ -101,7 +109,9 @@ test('predicates and probes report a result, and never exit', () => {
 test('a line has at most 120 columns, not counting messages and inventory values', () => {
   const omitText = (quoted: string) => (/^'| /u.test(quoted) ? "''" : quoted);
   const long = unique(texts.flatMap((text) => text.split('\n'))).filter(
-    (line) => !line.startsWith('#') && line.replace(/'[^']*'|"[^"]*"/gu, omitText).length > 120,
+    (line) =>
+      !/^#|^ *# (Change|Irreversible): /u.test(line) &&
+      line.replace(/'[^']*'|"[^"]*"/gu, omitText).length > 120,
   );
   expect(long).toEqual([]);
 });

@@ -1,11 +1,12 @@
 // Works out which library functions and constants a template needs, so that its script stands alone.
 
+import { findReferences, parseFunctions, selectFunctions } from '../../bash/functions.ts';
 import type { Plan } from '../../plan/ir.ts';
+import { type ChangingFunctions, findChangingFunctions } from '../changes/collect.ts';
 import { memoize } from '../memoize.ts';
 import { render } from '../render.ts';
 import type { Templates } from '../templates.ts';
 import { type Constants, declareConstants, getPlanConstants } from './constants.ts';
-import { findReferences, parseFunctions, selectFunctions } from './functions.ts';
 import { getOptionSyntax } from './header.ts';
 import { createViewBuilder } from './view.ts';
 
@@ -13,6 +14,7 @@ interface Dependencies {
   /** The text of the library functions. */
   readonly functions: string;
   readonly variables: ReadonlySet<string>;
+  readonly changing: ChangingFunctions;
 }
 
 const parseLibrary = memoize(parseFunctions);
@@ -33,6 +35,7 @@ const resolverFor = memoize((librarySource) => {
     return {
       functions: reached.map(({ text }) => text).join('\n\n'),
       variables: new Set([references, ...reached].flatMap(({ variables }) => [...variables])),
+      changing: findChangingFunctions(reached),
     };
   });
 });

@@ -1,6 +1,8 @@
 // Emits the scripts of a plan as standalone bash. The same plan gives the same bytes.
 
 import type { Plan, Script } from '../../plan/ir.ts';
+import { collectChanges } from '../changes/collect.ts';
+import { formatChangeList } from '../changes/list.ts';
 import { render } from '../render.ts';
 import type { Templates } from '../templates.ts';
 import { declareConstants, getPlanConstants, getScriptConstants } from './constants.ts';
@@ -30,26 +32,46 @@ export function createScriptEmitter(
   return (script) => {
     const view = viewOf(script);
     const template = templates.scripts[script.role];
-    const { functions, variables } = resolveDependencies(library, template, view, runtime);
+    const { functions, variables, changing } = resolveDependencies(
+      library,
+      template,
+      view,
+      runtime,
+    );
     const rendered = render(template, view);
     const parts = splitTemplate(rendered);
-    const constants = declareConstants(
-      {
-        ...getScriptConstants(script, view),
-        ...planConstants,
-        IRREVERSIBLE: parts.irreversible,
-        OPTION_SYNTAX: new Map([...commonOptions, ...getOptionSyntax(rendered)]),
-      },
-      variables,
-    );
-    const text = render(templates.script, {
+    const constants = {
+      ...getScriptConstants(script, view),
+      ...planConstants,
+      IRREVERSIBLE: parts.irreversible,
+      OPTION_SYNTAX: new Map([...commonOptions, ...getOptionSyntax(rendered)]),
+    };
+    const draft = render(templates.script, {
       ...view,
       ...parts,
+      changes: changesMarker,
       start,
-      constants,
+      constants: declareConstants(constants, variables),
       functions,
       runtime,
     });
+    const changes = collectChanges({
+      main: parts.main,
+      library: changing,
+      constants,
+      linesBefore: {
+        main: countLinesBefore(parts.main, draft),
+        library: countLinesBefore(functions, draft),
+      },
+    });
+    const text = draft.replace(changesMarker, () => formatChangeList(changes));
     return { path: script.path, mode: 0o755, text };
   };
+}
+
+/** Stands in for the list of changes until their lines are known. Bash cannot contain it. */
+const changesMarker = '\0';
+
+function countLinesBefore(part: string, text: string): number {
+  return text.slice(0, text.indexOf(part)).split('\n').length - 1;
 }

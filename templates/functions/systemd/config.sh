@@ -44,6 +44,7 @@ is_config_from_backup() {
 }
 
 install_config() {
+  # Change: write ${CONFIG_FILE} (from the backup, keeping a numbered copy)
   run install -D -m 600 --backup=numbered -- "${CREDENTIALS_DIR}/files${CONFIG_FILE}" "${CONFIG_FILE}"
   run sync -f -- "${CONFIG_FILE}"
 }

@@ -48,11 +48,14 @@ stop_service() {
 AssertPathExists=!${hold}
 END
   remove_drop_in plan-recovery-server-mode.conf
+  # Change: systemctl daemon-reload
   run systemctl daemon-reload
 
   # Without quorum the Control Plane ignores SIGTERM, and etcd is crash-safe. Queuing the stop first keeps
   # Restart=on-failure from bringing it back.
+  # Change: systemctl stop --no-block ${SERVICE}
   run systemctl stop --no-block "${SERVICE}"
+  # Change: systemctl kill --signal=KILL ${SERVICE}
   run systemctl kill --signal=KILL "${SERVICE}" || true # it may have exited already
   wait_for "${DEADLINE_STOP}" "${SERVICE} to stop" 'inactive|failed' get_unit_property ActiveState
 }
@@ -60,8 +63,11 @@ END
 # The unit is also enabled, because on a new machine it would not come back after a reboot.
 start_service() {
   remove_drop_in plan-recovery-hold.conf
+  # Change: systemctl enable ${SERVICE}
   run systemctl enable "${SERVICE}"
+  # Change: systemctl daemon-reload
   run systemctl daemon-reload
+  # Change: systemctl start ${SERVICE}
   if ! run systemctl start "${SERVICE}"; then
     die 75 "${SERVICE} failed to start" "check journalctl -e -u ${SERVICE}, then run this script again"
   fi
@@ -79,6 +85,7 @@ END
   start_service
   if poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized' probe_api "${API_URL}"; then
     remove_drop_in plan-recovery-server-mode.conf
+    # Change: systemctl daemon-reload
     run systemctl daemon-reload
   fi
 }

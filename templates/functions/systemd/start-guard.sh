@@ -6,11 +6,13 @@ install_start_guard() {
   drop_in=$(get_start_guard_drop_in)
   write_drop_in plan-start-guard.sh <<<"${script}"
   write_drop_in plan-start-guard.conf <<<"${drop_in}"
+  # Change: systemctl daemon-reload
   run systemctl daemon-reload
 }
 
 remove_start_guard() {
   remove_drop_in plan-start-guard.conf
+  # Change: systemctl daemon-reload
   run systemctl daemon-reload
   remove_drop_in plan-start-guard.sh
 }

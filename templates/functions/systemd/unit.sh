@@ -16,6 +16,7 @@ write_drop_in() {
   local path
   path=$(get_drop_in_path "${name}")
   run install -d -m 755 -- "${path%/*}"
+  # Change: write /etc/systemd/system/${SERVICE}.d/${name}
   run write_file "${path}"
   run chmod 644 -- "${path}"
   run sync -- /etc/systemd/system
@@ -26,6 +27,7 @@ remove_drop_in() {
   local path
   path=$(get_drop_in_path "${name}")
   if [[ -e "${path}" ]]; then
+    # Change: rm /etc/systemd/system/${SERVICE}.d/${name}
     run rm -- "${path}"
     run sync -- "${path%/*}"
   fi

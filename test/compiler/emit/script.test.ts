@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseFunctions, selectFunctions } from '../../../compiler/emit/scripts/functions.ts';
+import { parseFunctions, selectFunctions } from '../../../compiler/bash/functions.ts';
 import { getOptionSyntax } from '../../../compiler/emit/scripts/header.ts';
 import { withDigest } from '../../../compiler/plan/digest.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';

@@ -1,6 +1,6 @@
 // Finds the functions in bash source, and those that a piece of bash reaches.
 
-import { forEachChild, parse, type SyntaxNode } from 'unbash';
+import { flatten, type Outline, parseOutline } from './syntax.ts';
 
 /** What a piece of bash depends on. */
 export interface References {
@@ -14,45 +14,36 @@ export interface BashFunction extends References {
   readonly name: string;
   /** The definition, with the comment above it. */
   readonly text: string;
+  /** Where `text` starts in the source. */
+  readonly line: number;
+  readonly outline: Outline;
 }
 
 /** The top-level functions of a bash file, in order. */
 export function parseFunctions(source: string): readonly BashFunction[] {
-  const functions: BashFunction[] = [];
-  const terminated = `${source}\n`;
-  let previousEnd = 0;
-  const visit = (node: SyntaxNode) => {
-    if (node.type !== 'Function') {
-      forEachChild(node, visit);
-      return;
-    }
-    const [comment = ''] = /(?<=^|\n)(?:#.*\n)*$/u.exec(source.slice(previousEnd, node.pos)) ?? [];
-    previousEnd = terminated.indexOf('\n', node.end);
-    const code = source.slice(node.pos, previousEnd);
-    functions.push({
-      name: node.name.value,
-      text: comment + code,
-      ...collectReferences(node, code),
-    });
-  };
-  visit(parse(source));
-  return functions;
+  const lines = source.split('\n');
+  return parseOutline(source).flatMap((outline) => {
+    if (outline.kind !== 'function') return [];
+    const line = outline.line - outline.comments.length;
+    const code = source.slice(outline.start, outline.end);
+    const lastLine = outline.line + code.split('\n').length - 1;
+    const text = lines.slice(line - 1, lastLine).join('\n');
+    return { name: outline.name, text, line, outline, ...collectReferences([outline], code) };
+  });
 }
 
 export function findReferences(source: string): References {
-  return collectReferences(parse(source), source);
+  return collectReferences(parseOutline(source), source);
 }
 
-function collectReferences(root: SyntaxNode, code: string): References {
-  const words = new Set<string>();
-  const visit = (node: SyntaxNode) => {
-    if (node.type === 'Word') words.add(node.text);
-    forEachChild(node, visit);
-  };
-  visit(root);
+function collectReferences(outline: readonly Outline[], code: string): References {
+  const words = flatten(outline).flatMap((node) => (node.kind === 'word' ? node.text : []));
   // Scripts always write ${NAME}, except in arithmetic.
   const expansions = code.replace(/^\s*#.*$/gmu, '').match(/\$\{[#!]?\w+|\(\(.*\)\)/gu) ?? [];
-  return { words, variables: new Set(expansions.join(' ').match(/\b[A-Z][A-Z0-9_]*\b/gu)) };
+  return {
+    words: new Set(words),
+    variables: new Set(expansions.join(' ').match(/\b[A-Z][A-Z0-9_]*\b/gu)),
+  };
 }
 
 /** The functions of a library that these words reach, directly or indirectly, in library order. */

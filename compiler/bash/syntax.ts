@@ -1,0 +1,112 @@
+// Reduces bash to the outline that the compiler and the tests analyze. No other module parses bash.
+
+import {
+  type Assignment,
+  forEachChild,
+  parse,
+  type Redirect,
+  type SyntaxNode,
+  type Word,
+} from 'unbash';
+
+export interface Comment {
+  /** Without the leading `# `. */
+  readonly text: string;
+  readonly line: number;
+}
+
+interface Span {
+  readonly start: number;
+  readonly end: number;
+  readonly children: readonly Outline[];
+}
+
+/** A function definition or a statement, with the comment lines directly above it. */
+interface Commented extends Span {
+  readonly comments: readonly Comment[];
+  readonly line: number;
+}
+
+export type Outline =
+  | (Commented & { readonly kind: 'function'; readonly name: string })
+  | (Commented & { readonly kind: 'statement' })
+  | (Span & { readonly kind: 'loop'; readonly variable: string; readonly words: readonly Word[] })
+  | (Span & {
+      readonly kind: 'command';
+      /** The name and the arguments. Empty if it only assigns. */
+      readonly words: readonly Word[];
+      readonly assignments: readonly Assignment[];
+    })
+  | (Span & { readonly kind: 'output'; readonly target: Word })
+  | (Span & { readonly kind: 'word'; readonly text: string });
+
+export function parseOutline(source: string): readonly Outline[] {
+  const lines = source.split('\n');
+  const getPosition = createLocator(lines);
+
+  const getComments = (offset: number) => {
+    const { line, column } = getPosition(offset);
+    const comments: Comment[] = [];
+    const beginsLine = lines[line - 1]?.slice(0, column).trim() === '';
+    for (let above = line - 1; beginsLine && /^\s*#/u.test(lines[above - 1] ?? ''); above--) {
+      comments.unshift({ text: lines[above - 1]?.replace(/^\s*# ?/u, '') ?? '', line: above });
+    }
+    return { comments, line };
+  };
+
+  const convert = (node: SyntaxNode): readonly Outline[] => {
+    const children: Outline[] = [];
+    forEachChild(node, (child) => void children.push(...convert(child)));
+    const span = { start: node.pos, end: node.end, children };
+    switch (node.type) {
+      case 'Function':
+        return [{ kind: 'function', name: node.name.value, ...getComments(node.pos), ...span }];
+      case 'Statement':
+        if (node.command.type === 'Function') return children;
+        return [{ kind: 'statement', ...getComments(node.pos), ...span }];
+      case 'For':
+        return [{ kind: 'loop', variable: node.name.value, words: node.wordlist ?? [], ...span }];
+      case 'Command': {
+        const parts = [...node.prefix, ...(node.name ? [node.name] : []), ...node.args];
+        const words = parts.filter((part) => part.type === 'Word');
+        const assignments = parts.filter((part) => part.type === 'Assignment');
+        return [{ kind: 'command', words, assignments, ...span }];
+      }
+      case 'Redirect':
+        return isOutput(node) ? [{ kind: 'output', target: node.target, ...span }] : children;
+      case 'Word':
+        return [{ kind: 'word', text: node.text, ...span }];
+      default:
+        return children;
+    }
+  };
+  return convert(parse(source));
+}
+
+function isOutput(redirect: Redirect): redirect is Redirect & { readonly target: Word } {
+  return /^&?>/u.test(redirect.operator) && redirect.target !== undefined;
+}
+
+/** Returns a function that finds the line (from 1) and the column (from 0) of an offset. */
+function createLocator(lines: readonly string[]) {
+  const starts = [0];
+  for (const line of lines) starts.push((starts.at(-1) ?? 0) + line.length + 1);
+  return (offset: number) => {
+    let [low, high] = [0, lines.length];
+    while (high - low > 1) {
+      const middle = (low + high) >> 1;
+      if ((starts[middle] ?? 0) <= offset) low = middle;
+      else high = middle;
+    }
+    return { line: low + 1, column: offset - (starts[low] ?? 0) };
+  };
+}
+
+/** Every node of an outline, in source order. */
+export function flatten(nodes: readonly Outline[], all: Outline[] = []): readonly Outline[] {
+  for (const node of nodes) {
+    all.push(node);
+    flatten(node.children, all);
+  }
+  return all;
+}

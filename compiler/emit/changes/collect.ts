@@ -1,0 +1,152 @@
+// Follows the calls of a script, and collects the changes that comments declare on the way:
+//
+//   # Change: COMMAND (NOTE)         # When: CONDITION
+//   # Irreversible: COMMAND (NOTE)   # Rarely: CONDITION
+//
+// A condition applies to every change that the statement below it leads to.
+
+import { type BashFunction, parseFunctions } from '../../bash/functions.ts';
+import { type Comment, flatten, type Outline } from '../../bash/syntax.ts';
+import type { Constants } from '../scripts/constants.ts';
+import type { Change, Condition } from './list.ts';
+import { evaluateWord, expandText, type Scope, type Value } from './scope.ts';
+
+export const declarationPattern = /^(Change|Irreversible): (.*?)(?: \(([^()]*)\))?$/u;
+const conditionPattern = /^(When|Rarely): (.*)$/u;
+
+/** A function, and the line of the script where its text starts. */
+interface PlacedFunction {
+  readonly definition: BashFunction;
+  readonly line: number;
+}
+
+/** The library functions of a script that can lead to a change. Their lines count from the first function. */
+export type ChangingFunctions = ReadonlyMap<string, PlacedFunction>;
+
+export function findChangingFunctions(library: readonly BashFunction[]): ChangingFunctions {
+  const placed = new Map<string, PlacedFunction>();
+  let line = 1;
+  for (const definition of library) {
+    placed.set(definition.name, { definition, line });
+    line += definition.text.split('\n').length + 1;
+  }
+  const changing = new Set(library.filter(declaresChange).map(({ name }) => name));
+  for (const callee of changing) {
+    for (const { name, words } of library) if (words.has(callee)) changing.add(name);
+  }
+  return new Map([...placed].filter(([name]) => changing.has(name)));
+}
+
+function declaresChange({ text }: BashFunction): boolean {
+  return /^\s*# (?:Change|Irreversible): /mu.test(text);
+}
+
+interface Source {
+  readonly main: string;
+  readonly library: ChangingFunctions;
+  readonly constants: Constants;
+  /** The number of lines in the script before its main section, and before its functions. */
+  readonly linesBefore: { readonly main: number; readonly library: number };
+}
+
+/** How the script gets to a statement. */
+interface Path {
+  readonly scope: Scope;
+  readonly callers: readonly string[];
+  /** Turns a line of the function's source file into a line of the script. */
+  readonly shift: number;
+  readonly step: Change['step'];
+  readonly conditions: readonly Condition[];
+}
+
+/** In the order of execution. */
+export function collectChanges({ main, library, constants, linesBefore }: Source): Change[] {
+  const own = new Map(parseFunctions(main).map((definition) => [definition.name, definition]));
+  const changes: Change[] = [];
+
+  function call(name: string, parameters: readonly Value[], path: Omit<Path, 'scope' | 'shift'>) {
+    const placed = library.get(name);
+    const definition = own.get(name) ?? placed?.definition;
+    if (definition === undefined || path.callers.includes(name)) return;
+    visit(definition.outline, {
+      ...path,
+      scope: { constants, parameters, variables: new Map(), isApply: name === 'apply' },
+      callers: [...path.callers, name],
+      shift: placed ? linesBefore.library + placed.line - definition.line : linesBefore.main,
+    });
+  }
+
+  function visit(node: Outline, outer: Path): void {
+    let path = outer;
+    if (node.kind === 'function' || node.kind === 'statement') {
+      path = addConditions(path, node.comments);
+      changes.push(...readDeclarations(node, path));
+    } else if (node.kind === 'loop') {
+      const values = node.words.map((word) => evaluateWord(word, path.scope));
+      const isKnown = values.every((value) => value !== undefined);
+      path.scope.variables.set(node.variable, isKnown ? values.flat() : undefined);
+    } else if (node.kind === 'command') {
+      assignVariables(node, path.scope);
+      // Steps and probes are passed by name, followed by their arguments.
+      const index = node.words.findIndex(({ text }) => own.has(text) || library.has(text));
+      const parameters = node.words.slice(index + 1).map((word) => evaluateWord(word, path.scope));
+      call(node.words[index]?.text ?? '', parameters, enterStep(path, node));
+    }
+    for (const child of node.children) visit(child, path);
+  }
+
+  for (const name of ['preflight', 'apply']) {
+    call(name, [], { callers: [], step: { name, conditions: [] }, conditions: [] });
+  }
+  return changes;
+}
+
+function addConditions(path: Path, comments: readonly Comment[]): Path {
+  const added = comments.flatMap(({ text }) => {
+    const [, kind, condition] = conditionPattern.exec(text) ?? [];
+    if (condition === undefined) return [];
+    return { text: expandText(condition, path.scope) ?? condition, isRare: kind === 'Rarely' };
+  });
+  return added.length === 0 ? path : { ...path, conditions: [...path.conditions, ...added] };
+}
+
+/** The conditions so far decide whether the step runs at all, which a dry run knows. */
+function enterStep(path: Path, node: Outline): Path {
+  if (node.kind !== 'command' || node.words[0]?.text !== 'step') return path;
+  const step = { name: node.words[2]?.text ?? '', conditions: path.conditions };
+  return { ...path, step, conditions: [] };
+}
+
+function readDeclarations(
+  node: Extract<Outline, { comments: unknown }>,
+  outer: Path,
+): readonly Change[] {
+  return node.comments.flatMap(({ text, line }) => {
+    const [, kind, declared, note = ''] = declarationPattern.exec(text) ?? [];
+    const command = declared === undefined ? undefined : expandText(declared, outer.scope);
+    if (command === undefined) return [];
+    // A declaration directly above a step belongs to that step.
+    const [path = outer] = flatten(node.children)
+      .map((child) => enterStep(outer, child))
+      .filter((inner) => inner !== outer);
+    return {
+      command,
+      note: expandText(note, path.scope) ?? '',
+      isIrreversible: kind === 'Irreversible',
+      line: line + path.shift,
+      step: path.step,
+      conditions: path.conditions,
+    };
+  });
+}
+
+/** Only `local` gives a variable a known value. Any other assignment may be conditional. */
+function assignVariables(
+  { words, assignments }: Extract<Outline, { kind: 'command' }>,
+  scope: Scope,
+): void {
+  for (const { name, value } of assignments) {
+    const isKnown = words[0]?.text === 'local' && value.type === 'Word';
+    scope.variables.set(name, isKnown ? evaluateWord(value, scope) : undefined);
+  }
+}

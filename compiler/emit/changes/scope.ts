@@ -1,0 +1,95 @@
+// Works out what is known about a script's variables before it runs.
+
+import type { Word, WordPart } from 'unbash';
+import type { Constants } from '../scripts/constants.ts';
+
+/** Every text that a word can stand for. It is undefined if only the running step knows. */
+export type Value = readonly string[] | undefined;
+
+/** What one call of a function can see. */
+export interface Scope {
+  readonly constants: Constants;
+  readonly parameters: readonly Value[];
+  readonly variables: Map<string, Value>;
+  /** A dry run executes `apply`, so it can show the variables of that function. */
+  readonly isApply: boolean;
+}
+
+/** These grow with the cluster. Naming their members would make a new client host change every list. */
+const unbounded = new Set(['HOSTS', 'CLIENTS']);
+
+/** `$@`, `$*`, `${name}` or `${TABLE[key]}`, where the key is a variable or `$@`. */
+const reference = /\$([@*])|\$\{(\w+)(?:\[(\w+|\$@)\])?\}/gu;
+
+/** Fills in a declaration. Returns undefined if it names an empty value, such as an unused setting. */
+export function expandText(text: string, scope: Scope): string | undefined {
+  let isEmpty = false;
+  const expanded = text.replace(reference, (_, special?: string, name = '', key?: string) => {
+    if (special === '*') return lookUp('@', scope)?.join(' ') ?? '...';
+    const value =
+      key === undefined
+        ? lookUp(special ?? name, scope)
+        : lookUpEntries(name, lookUp(key.replace('$', ''), scope), scope);
+    if (value === undefined) return `<${name.replace(/_OF$/u, '').toLowerCase() || 'arguments'}>`;
+    isEmpty ||= value.join('') === '';
+    return formatValue(value);
+  });
+  return isEmpty ? undefined : expanded.trimEnd();
+}
+
+function formatValue(value: readonly string[]): string {
+  return value.length === 1 ? value.join('') : `{${value.join(',')}}`;
+}
+
+export function evaluateWord({ parts, value }: Word, scope: Scope): Value {
+  return parts === undefined ? [value] : evaluateParts(parts, scope);
+}
+
+function evaluateParts(parts: readonly WordPart[], scope: Scope): Value {
+  const values = parts.map((part) => evaluatePart(part, scope));
+  if (values.length === 1) return values[0];
+  return values.every((value) => value !== undefined)
+    ? [values.map(formatValue).join('')]
+    : undefined;
+}
+
+function evaluatePart(part: WordPart, scope: Scope): Value {
+  switch (part.type) {
+    case 'Literal':
+    case 'SingleQuoted':
+      return [part.value];
+    case 'DoubleQuoted':
+      return evaluateParts(part.parts, scope);
+    case 'SimpleExpansion':
+      return lookUp(part.text.slice('$'.length), scope);
+    case 'ParameterExpansion':
+      if (part.operation !== undefined || part.prefix !== undefined) return undefined;
+      if (part.index === undefined) return lookUp(part.parameter, scope);
+      if (part.index.text !== '@') {
+        return lookUpEntries(part.parameter, evaluateWord(part.index, scope), scope);
+      }
+      return part.parameter in scope.constants ? lookUp(part.parameter, scope) : undefined;
+    default:
+      return undefined;
+  }
+}
+
+function lookUp(name: string, { constants, parameters, variables, isApply }: Scope): Value {
+  if (name === '@') {
+    return parameters.every((value) => value !== undefined) ? parameters.flat() : undefined;
+  }
+  if (/^\d$/u.test(name)) return parameters[Number(name) - 1];
+  const constant = constants[name];
+  if (typeof constant === 'string') return [constant];
+  if (constant !== undefined) {
+    return 'size' in constant || unbounded.has(name) ? undefined : constant;
+  }
+  const isVisibleInDryRun = isApply || /^[A-Z_]+$/u.test(name);
+  return variables.get(name) ?? (isVisibleInDryRun ? [`$${name}`] : undefined);
+}
+
+function lookUpEntries(name: string, keys: Value, { constants }: Scope): Value {
+  const table = constants[name];
+  if (typeof table !== 'object' || !('size' in table)) return undefined;
+  return keys?.map((key) => table.get(key) ?? `\${${name}[${key}]}`);
+}
