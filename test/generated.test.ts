@@ -12,7 +12,7 @@ import { checkSyntax } from '../compiler/check/bash.ts';
 import { lintScripts } from '../compiler/check/shellcheck.ts';
 import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
 import { isRecoveryScript, stripValues } from '../compiler/emit/parts.ts';
-import { findReferences, parseFunctions } from '../compiler/emit/scripts/functions.ts';
+import { findReferences, parseFunctions } from '../compiler/bash/functions.ts';
 import { examples, stale, writeBundles } from './goldens.ts';
 
 vi.setConfig({ testTimeout: 600_000 });
