@@ -93,7 +93,7 @@ export function findChanges(functions: Calls, mode: 'dry run' | 'apply'): readon
   return changes.filter((change) => !excused.some((pattern) => pattern.test(change)));
 }
 
-function isReadOnly(words: readonly string[]): boolean {
+export function isReadOnly(words: readonly string[]): boolean {
   const command = words.join(' ');
   return readOnlyCommands.has(words[0] ?? '') || readOnlyUses.some((use) => use.test(command));
 }
