@@ -43,3 +43,14 @@ units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\
   run on_machine host-1 /root/alone.sh --apply
   assert_refuses 78 '/root/snapshot-on-host-1.sh is missing'
 }
+
+@test "with a read-only /usr, the scripts go to /opt" {
+  mkdir -p "${WORLD}/disk/host-1/opt" "${WORLD}/empty/lib"
+  echo "${WORLD}/empty /usr/local bind,ro" >"${WORLD}/mounts"
+  applied "${install}"
+  assert_file_contains "${WORLD}/disk/host-1/etc/systemd/system/plan-acme-host-1@.service" /opt/plan-acme-host-1/run-job.sh
+  applied "${install}" --remove
+  assert_equal "$(ls "${WORLD}/disk/host-1/opt")" ''
+  echo "${WORLD}/empty /etc/systemd/system bind,ro" >>"${WORLD}/mounts"
+  refused 78 '/etc/systemd/system is read-only' "${install}"
+}

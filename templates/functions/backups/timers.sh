@@ -1,4 +1,24 @@
-# The systemd timers for backups and rehearsals. Their units and their directory in /usr/local/lib share one name.
+# The systemd timers for backups and rehearsals. Their units and their directory share one name.
+
+# Prints the directory for the installed scripts. On an immutable operating system, all of /usr is read-only.
+get_install_directory() {
+  local name="$1"
+  local parent existing
+  for parent in /usr/local/lib /opt /var/lib; do
+    existing=$(get_existing_parent "${parent}")
+    if [[ -w "${existing}" ]]; then
+      echo "${parent}/${name}"
+      return
+    fi
+  done
+  die 78 '/usr/local/lib, /opt and /var/lib are all read-only' 'use the cron lines in RUNBOOK.md'
+}
+
+require_writable_unit_directory() {
+  local existing
+  existing=$(get_existing_parent /etc/systemd/system)
+  if [[ ! -w "${existing}" ]]; then die 78 '/etc/systemd/system is read-only' 'use the cron lines in RUNBOOK.md'; fi
+}
 
 require_timer_scripts() {
   local script
@@ -9,8 +29,8 @@ require_timer_scripts() {
 
 # Files are replaced one at a time, so that existing timers keep working if this is interrupted.
 install_timer_scripts() {
-  local name="$1"
-  local directory="/usr/local/lib/${name}" script
+  local directory="$1"
+  local script
   run mkdir -p -- "${directory}/before"
   run rm -rf -- "${directory:?}/tools.new"
   if [[ -n "${BUNDLED_TOOLS_DIR:-}" ]]; then
@@ -45,7 +65,8 @@ END
 }
 
 enable_timers() {
-  local name="$1" backup_calendar="$2" rehearsal_calendar="$3"
+  local directory="$1" backup_calendar="$2" rehearsal_calendar="$3"
+  local name="${directory##*/}"
   run install -m 644 /dev/stdin "/etc/systemd/system/${name}@.service" <<END
 [Unit]
 Description=Control Plane backup job on ${HOST}: %i
@@ -54,7 +75,7 @@ After=network-online.target remote-fs.target
 
 [Service]
 Type=oneshot
-ExecStart=/usr/bin/flock /usr/local/lib/${name}/before /bin/bash /usr/local/lib/${name}/run-job.sh %i ${HOST}
+ExecStart=/usr/bin/flock ${directory}/before /bin/bash ${directory}/run-job.sh %i ${HOST}
 TimeoutStartSec=6h
 Nice=19
 IOSchedulingClass=idle
@@ -85,8 +106,8 @@ END
 
 # Runs the installed copy, which also verifies that it finds its tools.
 take_first_backup() {
-  local name="$1"
-  local script="/usr/local/lib/${name}/before/snapshot-on-${HOST}.sh"
+  local directory="$1"
+  local script="${directory}/before/snapshot-on-${HOST}.sh"
   flock --unlock "${LOCK_FD}"
   if ! bash "${script}" --apply >&3; then
     die 1 'the timers are installed, but the first backup failed' \
@@ -95,12 +116,12 @@ take_first_backup() {
 }
 
 remove_timers() {
-  local name="$1"
-  local timer
+  local directory="$1"
+  local name="${directory##*/}" timer
   for timer in "${name}"-{snapshot,rehearse}.timer; do
     if [[ -e "/etc/systemd/system/${timer}" ]]; then run systemctl disable --now "${timer}"; fi
     run rm -f -- "/etc/systemd/system/${timer}" "/var/lib/systemd/timers/stamp-${timer}"
   done
-  run rm -rf -- "/etc/systemd/system/${name}@.service" "/usr/local/lib/${name:?}"
+  run rm -rf -- "/etc/systemd/system/${name}@.service" "${directory:?}"
   run systemctl daemon-reload
 }
