@@ -5,7 +5,6 @@ import type { Host } from '../cluster/hosts.ts';
 import { apiUrl, clientUrl, peerUrl } from '../plan/addresses.ts';
 import type { Plan } from '../plan/ir.ts';
 import { render } from './render.ts';
-import { backupView } from './scripts/backup-view.ts';
 import { renderStandalone } from './scripts/link.ts';
 import type { EmittedFile } from './scripts/script.ts';
 import type { Templates } from './templates.ts';
@@ -22,7 +21,6 @@ export function emitTriage(plan: Plan, templates: Templates): readonly EmittedFi
     serverIds: plan.quorum.servers,
     apiFiles: api.scheme === 'https' ? [api.caCert, api.clientCert, api.clientKey] : [],
     backupMaxHours: backupMaxHours[before.schedule],
-    offHost: backupView(plan).backup.offHost,
     stackFile: orchestrator === 'swarm' ? (stackFile ?? 'plan-recovery/stack.yaml') : null,
     programs: [
       { name: 'EVIDENCE_JQ', text: templates.evidence.trimEnd() },

@@ -110,6 +110,8 @@ const findingObject = z.strictObject({
   expected: line.optional(),
   found: z.string().optional(),
   remedy: line.optional(),
+  /** The lines to paste, if the remedy has any. */
+  commands: z.array(line).optional(),
 });
 
 /** The evidence of one host. */
@@ -168,6 +170,8 @@ export const evidenceObject = z.strictObject({
       state: z.enum(['begun', 'restored', 'started', 'cleared', 'returned', 'closed', 'undone']),
     }),
   ),
+  /** The database nodes that a recovery keeps read-only, as DATABASE:NODE. */
+  holds: z.array(line).optional(),
   findings: z.array(findingObject),
   /** Probes that timed out. */
   unanswered: z.array(word),

@@ -1,18 +1,31 @@
 # The backups that triage.sh offers as restore sources.
 
 # Checks the backups named by --from and the inventory, the newest local ones, and snapshots of earlier recoveries.
+# Only the first is worth waiting for.
 start_backup_checks() {
   local listing file count=0
-  local -a newest
+  local -a newest=()
   local -A seen=()
-  listing=$(list_backup_files)
-  mapfile -t -n 10 newest <<<"${listing}"
-  for file in "${OPTIONS[--from]:-}" "${PLANNED_BACKUP}" "${newest[@]}" "${DATA_DIR}"/plan-recovery/*/snapshot.db; do
-    if [[ ! -f "${file}" || -n "${seen["${file}"]:-}" ]]; then continue; fi
+  if is_backup_reachable "${DATA_DIR}/plan-recovery/snapshots"; then
+    listing=$(list_backup_files)
+    mapfile -t -n 10 newest <<<"${listing}"
+  fi
+  for file in "${OPTIONS[--from]:-}" "${PLANNED_BACKUP}" "${newest[@]}" "${DATA_DIR}"/plan-recovery/*-*/snapshot.db; do
+    if [[ -z "${file}" || -n "${seen["${file}"]:-}" ]]; then continue; fi
     seen["${file}"]='yes'
+    if ! is_backup_reachable "${file}" || [[ ! -f "${file}" ]]; then continue; fi
     count=$((count + 1))
     start_check "snapshot.${count}" "backup ${file} is intact" check_backup_file "${file}" "${count}"
+    if ((count > 1)); then make_probe_optional; fi
   done
+}
+
+# Like is_responding, but also notes the path for the report.
+is_backup_reachable() {
+  local path="$1"
+  if is_responding "${path}"; then return 0; fi
+  printf '%s\n' "${path}" >>"${SCRATCH}/probes/hanging"
+  return 1
 }
 
 get_backup_kind() {

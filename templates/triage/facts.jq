@@ -45,9 +45,10 @@ def member_state($row; $api):
       detail: first_match("client.\($row)"; "^(curl: .*)"),
       peerPort: $peer.port,
       clusterId: cluster_id("peer.\($row)"),
-      revision: ($metrics.revision // $peer.revision),
+      revision: ($metrics.revision // [bodies("peer.\($row)") | objects][0].header.revision),
       raftTerm: [$member_list.header.raft_term | values | tonumber][0],
       clockGap: clock_gap("client.\($row)"),
+      members: [($members // $member_list.members // [])[] | {name, peerURLs, clientURLs}],
       voters: (if $members == null then null else [$members[] | select(.isLearner | not) | .name // ""] end)
     };
 
@@ -66,7 +67,7 @@ def read_hosts:
       | api_state("api.\($row)") as $api
       | {$row, $id, $mode, $service, $address} + $api + if $mode == "server" then member_state($row; $api) else {} end]
   | resolve_peer_only | group_by(.id)
-  | map(sort_by($rank[.etcd // "none"], .apiPort != "open")[0] + {addresses: map(del(.row, .id, .mode, .service, .voters))})
+  | map(sort_by($rank[.etcd // "none"], .apiPort != "open")[0] + {addresses: map(del(.row, .id, .mode, .service, .voters, .members))})
   | sort_by(.row);
 
 def read_local_data($own):
@@ -94,6 +95,16 @@ def read_checks:
     | {$name, claim: .[$name + ".claim"][0], status: exit_status($name), last_line: (.[$name] // [] | last),
        error: first_match($name; "^[0-9:]+ +ERROR: (.*)"), fix: first_match($name; "^[0-9:]+ +Fix: (.*)")}];
 
+# Lists the etcd ports that differ between the inventory and what any member says about itself and its peers.
+def read_port_conflicts($hosts):
+  def port: sub(".*:"; "");
+  [(.endpoints[] | split(" ")) as [$id, $mode, $_, $_, $_, $client_url, $peer_url]
+    | $hosts[].members[]? | select(.name == $id)
+    | {kind: "client", planned: $client_url, actual: .clientURLs}, {kind: "peer", planned: $peer_url, actual: .peerURLs}
+    | {$id, kind, planned: (.planned | port), actual: [.actual[]? | port] | unique}
+    | select(.actual != [] and ([.planned] - .actual != []))]
+  | unique;
+
 def read_facts:
   read_hosts as $hosts | ($hosts[] | select(.id == $host)) as $own
   | {
@@ -101,6 +112,9 @@ def read_facts:
       checks: read_checks, service_state: fields("controlPlane").state, is_misconfigured: (exit_status("service") == 78),
       tools: (fields("tools") | map_values({state: .})), has_all_tool_results: (exit_status("tools") == 0),
       services: (fields("services") | with_entries(select(.key | IN($hosts[].service)))),
+      port_conflicts: read_port_conflicts($hosts), hanging_paths: (.hanging // []), swarm_node: fields("swarm"),
+      holds: ([.holds[]? | select(endswith(" held")) | rtrimstr(" held")] | unique),
+      alarm: {name: fields("alarm").alarm, commands: [.alarm[]? | select(startswith("command ")) | ltrimstr("command ")]},
       recoveries: [pairs("recoveries") | {folder: .key, state: .value}],
       # The probes of an orchestrator print their part of the evidence themselves.
       extra: (reduce (pairs(keys[]) | select(.key == "evidence").value | objects) as $part ({}; . * $part))

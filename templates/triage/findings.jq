@@ -29,6 +29,28 @@ def membership_finding:
   | finding("problem"; "hosts"; "voting members missing from the inventory: \(unknown_voters | join(", "))")
     + {expected: servers | join(", "), found: voter_lists[0] | join(", "), remedy: "update the inventory and recompile"};
 
+def port_finding:
+  (.actual | join(", ")) as $actual
+  | finding("problem"; "hosts"; "the etcd \(.kind) port of \(.id) is \($actual), but \(.planned) in the inventory")
+    + {expected: .planned, found: $actual, remedy: "correct the inventory and recompile"};
+
+def hold_finding:
+  finding("problem"; "holds"; "a recovery keeps database node \(.) read-only: none of its instances is promoted")
+  + {remedy: "start the hosts of its instances, then run on the recovery host: bash recover.sh"};
+
+def alarm_finding:
+  if .name == "NOSPACE" then
+    finding("problem"; "alarms"; "etcd is out of space, and rejects writes")
+    + {remedy: "do not recover. Paste this as root, to discard old revisions and clear the alarm:", commands}
+  elif .name != null then
+    finding("problem"; "alarms"; "etcd has raised the \(.name) alarm, and rejects writes")
+    + {remedy: "find the damaged member in the logs, stop it, and replace it: bash recover.sh --gone HOST"}
+  else empty end;
+
+def hanging_path_finding:
+  finding("unknown"; "snapshot"; "the file system of \(.) does not respond, so no backup there was checked")
+  + {remedy: "a recovery from a surviving server's own data needs no backup"};
+
 def service_finding:
   if .service_state == "running" then finding("ok"; "controlPlane"; "the local Control Plane is running")
   elif .service_state == "stopped" then finding("problem"; "controlPlane"; "the local Control Plane is not running")
@@ -49,7 +71,7 @@ def tool_findings:
     | (.key | startswith("etcd")) as $is_etcd | (.key + if $is_etcd then " 3.6" else "" end) as $expected
     | finding("problem"; "tools"; "\($expected) is not installed") + {$expected, found: .value.state}
       + if $is_etcd then {remedy: "get it from https://github.com/etcd-io/etcd/releases"} else {} end),
-  (select(.has_all_tool_results | not) | finding("unknown"; "tools"; "could not check the tools within \($limit) s"));
+  (select(.has_all_tool_results | not) | finding("unknown"; "tools"; "could not check the tools within \($local_limit) s"));
 
 def recovery_finding:
   select(.state | IN("returned", "closed", "undone") | not)
@@ -64,20 +86,35 @@ def check_finding:
     else finding("unknown"; $about; "could not verify that \(.claim): \(.error // .last_line // "status \(.status)")")
       + {remedy: .fix} end;
 
+# Phase 1 refuses to run while etcd has quorum, so a Swarm that has lost its own needs other advice.
+def with_swarm_advice($facts; $verdict):
+  if .about != "swarm" or $verdict.state != "kept" then .
+  elif $facts.swarm_node.revivable then
+    .remedy = "start the other managers. If most are lost for good, paste this on one manager only. It restarts "
+      + "that host's containers; running managers rejoin within two minutes, and etcd needs no recovery:"
+    | .commands = ["docker swarm init --force-new-cluster --advertise-addr \($facts.swarm_node.address // $facts.own.address)"]
+  elif $facts.swarm_node.orphaned then
+    .remedy = "start a manager, or run triage.sh on one that is up. If none is left, run docker swarm leave --force "
+      + "on every host, which stops its containers, then bash recover.sh on one server: it creates a new Swarm"
+  else . end;
+
 # Backups are verified in turn, so all but the first that timed out were never reached.
 def reportable_checks:
   . - (map(select(.status == null and (.name | startswith("snapshot.")))) | sort_by(.name | length, .) | .[1:]);
 
-read_probes | read_facts | verdict as $verdict
+read_probes | read_facts | . as $facts | verdict as $verdict
 | {
     format: "evidence/1", time: (now | todate), $cluster, $inventory, $host,
     machine: {name: $hostname, $bash, root: $is_root}, $verdict,
-    hosts: (.hosts | map({(.id): del(.row, .id, .service, .address, .peerPort, .voters)}) | add),
-    data, certificates, tools, services, snapshots, recoveries,
+    hosts: (.hosts | map({(.id): del(.row, .id, .service, .address, .peerPort, .voters, .members)}) | add),
+    data, certificates, tools, services, snapshots, recoveries, holds,
     unanswered: [.checks[] | select(.status == null).name],
     findings: [
-      (.hosts[] | select(.mode == "server") | server_finding($verdict), clock_finding), membership_finding, service_finding,
-      (.data | data_finding), tool_findings, (.recoveries[] | recovery_finding), (.checks | reportable_checks[] | check_finding)
+      (.holds[] | hold_finding), (.alarm | alarm_finding),
+      (.hosts[] | select(.mode == "server") | server_finding($verdict), clock_finding), membership_finding,
+      (.port_conflicts[] | port_finding), service_finding, (.hanging_paths[] | hanging_path_finding),
+      (.data | data_finding), tool_findings, (.recoveries[] | recovery_finding),
+      (.checks | reportable_checks[] | check_finding | with_swarm_advice($facts; $verdict))
       | .what |= gsub("[[:cntrl:]]"; " ")
     ]
   } + .extra

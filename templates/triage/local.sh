@@ -4,7 +4,7 @@
 load_local_host() {
   local row
   row=$(get_local_endpoint)
-  read -r _ MODE SERVICE ADDRESS API_URL _ _ DATA_DIR <<<"${row}"
+  read -r _ MODE SERVICE ADDRESS API_URL CLIENT_URL PEER_URL DATA_DIR <<<"${row}"
   cd -P -- "${DATA_DIR}" 2>/dev/null || cd -- "${SCRATCH}"
   load_credentials "${DATA_DIR}" || true # the certificates are enough
 }
@@ -13,6 +13,8 @@ start_data_probes() {
   start_probe recoveries collect_recoveries
   if [[ "${MODE}" == 'client' ]]; then return; fi
   start_probe data collect_data_files
+  start_probe holds collect_holds
+  start_probe alarm collect_alarm
   if [[ -d certificates ]]; then start_check certificates 'the etcd certificates are valid' check_certificates; fi
   start_backup_checks
 }

@@ -22,7 +22,8 @@ require_open_port() {
   local error
   endpoint="${endpoint//[][]/}"
   echo 'port unreachable' # stands if the attempt times out
-  if error=$({ : <"/dev/tcp/${endpoint%:*}/${endpoint##*:}"; } 2>&1); then
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  if error=$(timeout "${LIMIT}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1); then
     echo 'port open'
     return
   fi
@@ -62,13 +63,12 @@ filter_metrics() {
 
 collect_membership() {
   local url="$1" metrics_file="$2"
-  local revision
   require_open_port "${url}"
   etcd_http_request "${LIMIT}" --http1.1 --include "${url}/members"
   # Asking for the revision here makes the member hash all of its keys, so give the metrics a head start.
   sleep 0.5
   if [[ ! -s "${metrics_file}" ]]; then
-    revision=$(get_revision_from_peer "${url}")
-    printf '\nrevision %s\n' "${revision}"
+    echo
+    etcd_http_request "${LIMIT}" --http1.1 -X GET --data-binary '{}' "${url}/members/hashkv"
   fi
 }

@@ -12,6 +12,8 @@ check_swarm() {
     die 75 "Docker does not respond: ${complaint:-$(<"${SCRATCH}/docker-error")}" 'systemctl status docker'
   fi
 
+  # If etcd has quorum, findings.jq gives its own advice, which needs the address.
+  get_docker_info '"address \(.Swarm.NodeAddr | strings)"'
   docker_root=$(get_docker_info .DockerRootDir)
   if has_expired "${docker_root}/swarm/certificates/swarm-node.crt"; then
     die 78 "this node's Swarm certificate has expired, so the Swarm cannot be revived here" "check the clock; ${start_over}"
@@ -20,10 +22,16 @@ check_swarm() {
     die 78 'the Swarm is autolocked, so it cannot be revived' \
       "while it has a leader, run docker swarm update --autolock=false; ${start_over}"
   fi
+  if [[ "${state}" == 'worker' ]] && ! has_reachable_manager; then
+    echo 'orphaned true'
+    die 78 'this Swarm worker cannot reach any manager' "start a manager; ${start_over}"
+  fi
   case "${state}:${MODE}" in
     manager:* | worker:client) ;;
-    leaderless:* | recovering:*) die 78 'this Swarm manager cannot reach a leader' \
-      'start the other managers; if most are lost, phase 1 revives the Swarm' ;;
+    leaderless:* | recovering:*)
+      echo 'revivable true'
+      die 78 'this Swarm manager cannot reach a leader' 'start the other managers; if most are lost, phase 1 revives the Swarm'
+      ;;
     worker:*) die 78 'this server is a Swarm worker, so it cannot be the recovery host' \
       "promote it with docker node promote; ${start_over}" ;;
     inactive:*) die 78 'this machine is not in a Swarm' \
@@ -46,6 +54,16 @@ get_swarm_state() {
   esac
 }
 
+# Also succeeds if Docker names no manager, because that proves nothing.
+has_reachable_manager() {
+  local listing listening
+  local -a managers
+  listing=$(get_docker_info '[.Swarm.RemoteManagers[]?.Addr] | join(" ")')
+  read -ra managers <<<"${listing}"
+  listening=$(get_listening "${LIMIT}" "${managers[@]}")
+  [[ -z "${listing}" || -n "${listening}" ]]
+}
+
 has_expired() {
   local certificate="$1"
   local expiry now
@@ -53,7 +71,7 @@ has_expired() {
   expiry=$(get_earliest_expiry "${certificate}") && ((expiry < now))
 }
 
-collect_replicas() { docker_once service ls --format '{{.Name}} {{.Replicas}}'; }
+collect_replicas() { with_timeout "${LIMIT}" docker service ls --format '{{.Name}} {{.Replicas}}'; }
 
 has_guard_drop_in() {
   local unit="$1"

@@ -1,4 +1,5 @@
-# Runs the probes of triage.sh in parallel, under one time limit.
+# Runs the probes of triage.sh in parallel. Each network request has a short limit of its own, so the overall
+# limit can be generous: it only ends local checks that hang.
 
 # Runs a command in the background. Its output goes to probes/NAME, and its exit status to NAME.status. A probe that
 # times out has no status, but what it printed until then still counts.
@@ -8,7 +9,11 @@ start_probe() {
     trap 'echo "$?" >"${result}.status"' EXIT
     "${@:2}"
   ) >"${result}" 2>&1 3>&1 </dev/null &
+  AWAITED_PROBES+=("$!")
 }
+
+# Lets the latest probe run for LIMIT seconds, and beyond that only while others are still running.
+make_probe_optional() { unset 'AWAITED_PROBES[-1]'; }
 
 # Starts a probe that becomes a finding: the claim if it succeeds, otherwise the error that it exits with.
 start_check() {
@@ -19,12 +24,22 @@ start_check() {
 
 wait_for_probes() {
   local seconds="$1"
-  local timer running
-  sleep "${seconds}" &
-  timer="$!"
-  while running=$(jobs -rp) && [[ "${running}" != "${timer}" && -d "/proc/${timer}" ]]; do sleep 0.1; done
+  local started="${SECONDS}" running
+  while running=$(jobs -rp) && [[ -n "${running}" ]] && ((SECONDS - started <= seconds)); do
+    if ((SECONDS - started > LIMIT)) && ! has_awaited_probe "${running}"; then break; fi
+    sleep 0.1
+  done
   disown -a # or bash would report each killed job
   kill_descendants "$$"
+}
+
+has_awaited_probe() {
+  local running="$1"
+  local pid
+  for pid in "${AWAITED_PROBES[@]}"; do
+    if is_listed "${pid}" "${running}"; then return 0; fi
+  done
+  return 1
 }
 
 # Each parent is stopped first, so that it cannot report its child's death as a result.

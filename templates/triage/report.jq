@@ -14,5 +14,5 @@ def next_command:
 .verdict.words,
 (({problem: "ERROR  ", unknown: "UNKNOWN", note: "NOTE   ", ok: "OK     "} | to_entries[]) as $level
   | .findings[] | select(.level == $level.key)
-  | "\($level.value)  \(.what)", "         Fix: \(.remedy | values)"),
+  | "\($level.value)  \(.what)", "         Fix: \(.remedy | values)", "           \(.commands[]?)"),
 (select(.verdict.state == "lost") | next_command)

@@ -118,14 +118,15 @@ check_age() {
 }
 
 check_backup() {
-  local file candidate timestamp='' completeness
-  if file=$(get_status_field backup file); then
+  local file candidate timestamp='' completeness='no' problem='the last backup is incomplete: see plan-recovery/log'
+  if ! is_responding plan-recovery/snapshots; then
+    add_result "${UNKNOWN}" "the file system of ${PWD}/plan-recovery/snapshots does not respond"
+    return
+  elif file=$(get_status_field backup file); then
     if [[ -f "${file}" ]]; then
       timestamp=$(get_status_field backup time)
     fi
     completeness=$(get_status_field backup complete)
-    add_flag backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
-      'the last backup is incomplete: see plan-recovery/log'
   else
     # Earlier releases saved bare snapshots and no status file.
     for candidate in plan-recovery/snapshots/*.db; do
@@ -134,14 +135,42 @@ check_backup() {
       fi
     done
     timestamp=$(stat -c %Y -- "${file}" 2>/dev/null)
+    problem="a bare etcd snapshot cannot restore a new machine: run install-timer-on-${HOST}.sh"
+  fi
+  if [[ -n "${file}" ]]; then
+    add_flag backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
+      "${problem}"
   fi
   check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
 }
 
+# Without a target in the inventory, other backup software can write the status file.
 check_off_host_copy() {
   local timestamp
-  timestamp=$(get_status_field off-host-copy time)
-  check_age 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
+  if timestamp=$(get_status_field off-host-copy time); then
+    check_age 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
+  else
+    add_result "${WARNING}" 'no off-host copy found, so losing every server loses everything'
+  fi
+}
+
+# Prints DATABASE:NODE for each promotion hold that a recovery on this host has not released.
+list_hold_files() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" && "${file}" != *.new ]]; then printf '%s\n' "${file##*/}"; fi
+  done
+}
+
+check_holds() {
+  local listing
+  local -a holds
+  listing=$(list_hold_files)
+  mapfile -t holds < <(printf '%s' "${listing}")
+  add_metric promotion_holds "${#holds[@]}" 'Number of database nodes that a recovery on this host keeps read-only.'
+  if ((${#holds[@]} > 0)); then
+    add_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run bash recover.sh on ${HOST}"
+  fi
 }
 
 check_rehearsal() {

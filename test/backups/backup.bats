@@ -92,12 +92,19 @@ load case
   back_up 78 'a backup holds at most 8192 KiB'
 }
 
-@test "a database at its quota is backed up, and watch.sh reports the alarm" {
+@test "a database at its quota is backed up, watch.sh reports the alarm, and triage's commands clear it" {
   stop_control_plane
-  start_control_plane --quota-backend-bytes 100000
-  run ctl put /big < <(head -c 200000 /dev/zero)
+  start_control_plane --quota-backend-bytes 1000000
+  for _ in {1..50}; do
+    run ctl put /big < <(head -c 200000 /dev/zero)
+    if ((status != 0)); then break; fi
+  done
   assert_output --partial 'database space exceeded'
   back_up
   rehearse
   expect 2 NOSPACE before/watch.sh
+  run bash "${WORK}/local/triage.sh" --limit 10
+  assert_output --partial 'etcd is out of space'
+  env -i PATH=/usr/bin:/bin bash -c "$(sed -n '/^ *(cd /,/disarm)$/p' <<<"${output}")"
+  ctl put /big < <(head -c 200000 /dev/zero)
 }

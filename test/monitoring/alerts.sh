@@ -54,7 +54,8 @@ simulate() {
   for host in host-1 host-2 host-3; do
     for name in watch_success etcd_has_leader etcd_losses_tolerated rehearsal_success; do values["${host}:${name}"]='1x90'; done
     for name in backup_complete start_guard_installed etcd_database_bytes; do values["${host}:${name}"]='1x90'; done
-    for name in {snapshot,rehearsal,off_host_copy}_timestamp_seconds etcd_{alarm_active,unknown_members} stack_stale_nodes; do
+    for name in {snapshot,rehearsal,off_host_copy}_timestamp_seconds etcd_{alarm_active,unknown_members} stack_stale_nodes \
+      promotion_holds; do
       values["${host}:${name}"]='0x90'
     done
     values["${host}:etcd_quota_bytes"]='100x90'
@@ -105,6 +106,8 @@ expect 'a certificate expires in 20 days' simulate 'CertificateEnds:host-1' \
 expect 'an alarm, and a database near its quota' simulate 'EtcdAlarm:host-1 EtcdNearQuota:host-2' \
   'host-1:etcd_alarm_active' '1x90' 'host-2:etcd_database_bytes' '85x90'
 expect 'an unknown member' simulate 'UnknownMembers:host-1' 'host-1:etcd_unknown_members' '1x90'
+expect 'a promotion hold' simulate 'PromotionHeld:host-1' 'host-1:promotion_holds' '1x90'
+expect 'no off-host target' simulate 'OffHostCopyMissing:host-1' 'host-1:off_host_*' '_x90'
 expect 'an incomplete backup' simulate 'BackupIncomplete:host-1' 'host-1:backup_complete' '0x90'
 variant=off-host expect 'an old off-host copy, and none' simulate 'OffHostCopyMissing:host-1 OffHostCopyMissing:host-2' \
   'host-1:off_host_*' '-9000x90' 'host-2:off_host_*' '_x90'

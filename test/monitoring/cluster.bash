@@ -57,12 +57,13 @@ wait_for_no_leader() { retry responds_with 1:2379/health 'NO LEADER'; }
 
 set_swarm() {
   local state="$1" is_manager="$2"
-  echo "{\"DockerRootDir\":\"${WORK_DIR}\",\"Swarm\":{\"LocalNodeState\":\"${state}\",\"ControlAvailable\":${is_manager}}}" \
-    >"${WORK_DIR}/info"
+  jq -n --arg root "${WORK_DIR}" --arg state "${state}" --argjson is_manager "${is_manager}" '{DockerRootDir: $root, Swarm:
+    {LocalNodeState: $state, ControlAvailable: $is_manager, RemoteManagers: [{Addr: $ARGS.positional[]}]}}' \
+    --args "${@:3}" >"${WORK_DIR}/info"
 }
 
 set_api_port() {
-  echo "[{\"Mounts\":[{\"Source\":\"${data}\"}],\"Config\":{\"Env\":[\"PGEDGE_HTTP__PORT=$1\"]}}]" >"${WORK_DIR}/inspect"
+  echo "[{\"Mounts\":[{\"Source\":\"${data}\"}],\"Config\":{\"Env\":[\"PGEDGE_HTTP__PORT=$1\",\"${2:-A=1}\"]}}]" >"${WORK_DIR}/inspect"
 }
 
 install_fakes() {
@@ -70,6 +71,7 @@ install_fakes() {
 #!/usr/bin/env bash
 cd "${0%/bin/*}"
 [[ ! -e hangs ]] || exec sleep 60
+[[ ! -e delay || "$1" != info ]] || sleep "$(<delay)"
 case "$*" in
   info* | inspect*) cat "$1" ;;
   ps*--all*) echo container ;;

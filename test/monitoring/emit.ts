@@ -54,6 +54,12 @@ const variants = {
   default: planWith({}),
   'bundled-jq': { ...planWith({}), tools: [jq] },
   'two-servers': planWith({ hosts: hosts.slice(0, 2) }),
+  'wrong-ports': planWith({
+    hosts: [{}, { etcdPeer: 2381 }, { etcdClient: 2378 }].map((ports, at) => ({
+      ...hosts[at],
+      ports,
+    })),
+  }),
   https: planWith({ api: { scheme: 'https', ...apiFiles } }),
   'off-host': planWith({ before: { rsync: '/backup/', schedule: 'hourly' } }),
   'stack-file': planWith({ swarm: { stackFile: '/etc/stack.yaml' } }),

@@ -81,6 +81,40 @@ expect_text "UNKNOWN  could not verify that backup ${backups}/good.db is intact:
 ln -sf "${TOOLS}/etcdutl" "${WORK_DIR}/bin/"
 rm -r -- "${backups}"/{bad.db,*.tar} "${data}/plan-recovery/acme-host-1-1"
 
+echo '# Trouble that is no loss of quorum'
+etcdctl put plan-recovery/holds/db1:n1 held >/dev/null
+install -D /dev/null "${data}/plan-recovery/holds/db2:n2"
+rm -- "${WORK_DIR}/leader"
+variant=wrong-ports expect_status 0 'holds, wrong ports and a Swarm without a leader' --json
+expect_json .holds '["db1:n1","db2:n2"]'
+expect_text 'ERROR    a recovery keeps database node db1:n1 read-only'
+expect_text 'the etcd peer port of host-2 is 2380, but 2381 in the inventory'
+expect_text 'the etcd client port of host-3 is 2379, but 2378 in the inventory'
+expect_text 'docker swarm init --force-new-cluster --advertise-addr 192.168.104.1'
+expect_no_text 'phase 1 revives'
+expect_valid_evidence
+rm -r -- "${data}/plan-recovery/holds"
+touch "${WORK_DIR}/leader"
+set_swarm active false 192.168.104.2:2377
+expect_status 0 'a worker whose managers are gone'
+expect_text 'docker swarm leave --force on every host'
+set_swarm active true
+
+# A FUSE mount that nobody serves blocks like an NFS mount whose server is off.
+exec {share}<>/dev/fuse
+mount -i -t fuse -o "fd=${share},rootmode=40000,user_id=0,group_id=0" share "${backups}"
+echo 3 >"${WORK_DIR}/delay"
+bash "${WORK_DIR}/default/triage.sh" --host host-1 >"${stdout}" 2>"${stderr}"
+expect_text "UNKNOWN  the file system of ${backups} does not respond"
+expect_text 'OK       Docker and the Swarm are working'
+rm -- "${WORK_DIR}/delay"
+expect_status 3 'watch.sh does not hang on the share either' --watch-line
+expect_text 'snapshots does not respond'
+exec {share}>&-
+umount --lazy "${backups}"
+
+printf '%s\n' "time $(date +%s)" "file ${archive}" 'complete yes' \
+  | tee "${data}/plan-recovery/backup" >"${data}/plan-recovery/off-host-copy"
 expect_status 1 'watch.sh misses only a rehearsal' --watch-line
 expect_text 'WARNING: no rehearsal found; 3 of 3 voters healthy; an etcd certificate expires in 399 days;'
 expect_text 'quota_used=0%'
@@ -93,6 +127,9 @@ variant=bundled-jq expect_status 0 "the bundled jq replaces the host's"
 rm "${WORK_DIR}/bin/jq"
 echo | tee -a "${WORK_DIR}"/bundled-jq/tools/*/jq >/dev/null
 variant=bundled-jq expect_status 69 'but not if it was modified'
+
+archived_revision="${revision}"
+revision=$(etcdctl get -w json /token | jq .header.revision)
 
 echo '# Losing quorum'
 kill_member 3
@@ -166,6 +203,9 @@ expect_status 64 '--deep never writes to the data directory' --deep "${data}/pla
 set_api_port 3001
 expect_status 75 'a service on another port'
 expect_text 'port 3001, not 3000'
+set_api_port 3000 PGEDGE_ETCD_SERVER__PEER_PORT=2480
+expect_status 75 'etcd on another port'
+expect_text 'serves its etcd peers on port 2480, not 2380'
 set_api_port 3000
 
 echo '# A new machine with a backup'
@@ -180,7 +220,7 @@ age --encrypt --identity "${WORK_DIR}/key" -o "${archive}.age" "${archive}"
 expect_status 3 'an encrypted archive without its key' --json --from "${archive}.age"
 expect_json '.snapshots[] | [.kind, .checksum, .revision]' '["encrypted",null,null]'
 expect_status 3 'and with it' --json --from "${archive}.age" --identity "${WORK_DIR}/key"
-expect_json '.snapshots[] | [.checksum, .revision]' "[\"good\",${revision}]"
+expect_json '.snapshots[] | [.checksum, .revision]' "[\"good\",${archived_revision}]"
 mv -- /data/away "${data}"
 
 echo '# Comparing evidence'

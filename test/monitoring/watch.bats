@@ -142,7 +142,11 @@ END
   assert_status_line 1 'an API certificate expires in (19|20) days'
 }
 
-@test "snapshots of earlier releases count as backups" {
+@test "a bare snapshot of an earlier release is dated, but is not a complete backup" {
+  rm -- "${data}/plan-recovery/backup"
+  touch "${data}/plan-recovery/snapshots/20260101T000000Z.db"
+  assert_status_line 1 'a bare etcd snapshot cannot restore a new machine'
+  assert_metric backup_complete 0
   touch -d '73 hours ago' "${data}"/plan-recovery/snapshots/*.db
   touch -d '9 days ago' "${data}/plan-recovery/snapshots/z.db"
   assert_status_line 1 'last backup 3 days ago'
@@ -166,12 +170,24 @@ END
 }
 
 @test "an hourly off-host copy that is missing, old, or recent" {
+  rm -- "${data}/plan-recovery/off-host-copy"
+  assert_status_line 1 'losing every server loses everything'
   install_bundle "${BATS_FILE_TMPDIR}/off-host"
   assert_status_line 1 'no off-host copy found'
   write_status off-host-copy '4 hours ago'
   assert_status_line 1 'last off-host copy 4 hours ago'
   write_status off-host-copy '2 hours ago'
   assert_status_line 0 'off_host_copy_age=72'
+}
+
+@test "a promotion hold is critical until it is released" {
+  assert_metric promotion_holds 0
+  mkdir "${data}/plan-recovery/holds"
+  touch "${data}"/plan-recovery/holds/{db1:n1,db2:n3}
+  assert_status_line 2 'read-only \(db1:n1 db2:n3\): run bash recover.sh on host-1'
+  assert_metric promotion_holds 2
+  rm -- "${data}"/plan-recovery/holds/*
+  assert_status_line 0 'voters healthy'
 }
 
 @test "a rehearsal that failed, is old, or is missing" {

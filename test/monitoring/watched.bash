@@ -30,7 +30,9 @@ CURL
   set_database_size 20480
   set_host host-1
   issue_certificate 400
-  touch "${data}/plan-recovery/snapshots/20260101T000000Z.db"
+  touch "${root}/backup.tar"
+  write_status backup now "file ${root}/backup.tar" 'complete yes'
+  write_status off-host-copy now
   write_status rehearsal now 'result passed'
 }
 

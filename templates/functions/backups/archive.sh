@@ -16,6 +16,10 @@ list_archives() {
 list_backup_files() {
   local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
   local -a newer=() older=()
+  if ! is_responding "${directory}"; then
+    warn "the backups in ${directory} are left out, because its file system does not respond"
+    return 0
+  fi
   if [[ ! -d "${directory}" ]]; then return 0; fi
   archives=$(list_archives)
   snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
@@ -40,7 +44,8 @@ list_backups() {
       revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
       created=$(stat -L -c %Y -- "${file}") || created=''
     else
-      summary=$(tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') || summary=''
+      summary=$(timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
+        || summary=''
       read -r revision created <<<"${summary}"
     fi
     printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"

@@ -21,20 +21,47 @@ get_stop_command() {
 
 get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
-# Requires the inventory's data directory and API port: on other ports, a healthy cluster looks like a lost one.
+# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
 require_service_as_planned() {
-  local container sources port
-  local fix='correct the inventory, and compile again'
+  local container sources environment config
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then return; fi
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
   if ! has_data_dir_among "${sources}"; then
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
-  port=$(jq -r '.Config.Env[] | capture("^PGEDGE_HTTP__PORT=(?<port>.*)").port' <<<"${container}")
-  if [[ -n "${port}" && "${port}" != "${API_URL##*:}" ]]; then
-    die 78 "${SERVICE} serves its API on port ${port}, not ${API_URL##*:}" "${fix}"
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
   fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local mounts
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}" \
+    | map_container_paths "${mounts}"
 }
 
 has_data_dir_among() {

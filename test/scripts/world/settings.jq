@@ -15,5 +15,6 @@ def lines($prefix): to_entries[] | .key as $key | [.value] | flatten[] | values 
         mode, addresses, service, data: .dataDirectory, "machine-id": (.machineId // "5f3c1d0e9b8a47d6a2c4e6f801234\(100 + $number)"),
         state: (.state // if $id == $recovery.host then "alive" else "returning" end),
         "api-port": .ports.api, "client-port": .ports.etcdClient, "peer-port": .ports.etcdPeer,
-        config: ({orchestrator: "systemd", host_id: $id, etcd_mode: .mode, data_dir: .dataDirectory, http: {port: .ports.api}} | tojson)
+        config: ({orchestrator: "systemd", host_id: $id, etcd_mode: .mode, data_dir: .dataDirectory, http: {port: .ports.api},
+          etcd_server: {client_port: .ports.etcdClient, peer_port: .ports.etcdPeer}} | tojson)
       } | lines("host/\($id)/")))

@@ -1,0 +1,15 @@
+# Backups may be on a network share, which the outage that took the servers can take too.
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout -s KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+require_responding() {
+  local path="$1" fix="$2"
+  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
+}

@@ -1,0 +1,33 @@
+# What triage.sh reports beyond quorum: etcd's alarms, and the promotion holds of a recovery.
+
+get_client_urls() {
+  local row mode client_url
+  for row in "${ENDPOINTS[@]}"; do
+    read -r _ mode _ _ _ client_url _ <<<"${row}"
+    if [[ "${mode}" == 'server' ]]; then echo "${client_url}"; fi
+  done | paste -sd ,
+}
+
+# Prints "DATABASE:NODE held" for each hold. etcd has them all, but only while it has a leader.
+collect_holds() {
+  local endpoints
+  list_hold_files | sed 's/$/ held/'
+  endpoints=$(get_client_urls)
+  ETCDCTL_ENDPOINTS="${endpoints}" etcdctl_within "${LIMIT}" get --prefix --keys-only plan-recovery/holds/ \
+    | sed -n 's,^plan-recovery/holds/\(.*\),\1 held,p'
+}
+
+# With an alarm, etcd keeps its leader but rejects writes. Prints the alarm, and the commands that clear NOSPACE.
+collect_alarm() {
+  local response endpoints
+  response=$(etcd_http_request "${LIMIT}" "${CLIENT_URL}/health?serializable=true")
+  if [[ ! "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then return; fi
+  echo "alarm ${BASH_REMATCH[1]}"
+  endpoints=$(get_client_urls)
+  printf 'command %s\n' "(cd ${DATA_DIR@Q} && export PATH=${PATH@Q} ETCDCTL_ENDPOINTS=${endpoints@Q}" \
+    '  ETCDCTL_CACERT=certificates/ca.crt ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key' \
+    "  ETCDCTL_USER=\$(jq -r '.etcd_username + \":\" + .etcd_password' generated.config.json)" \
+    '  export ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY ETCDCTL_USER ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT=1h' \
+    "  etcdctl compact --physical \"\$(etcdctl get -w json / | jq .header.revision)\"" \
+    '  etcdctl defrag; etcdctl alarm disarm)'
+}
