@@ -4,10 +4,12 @@ salvage_snapshot() {
   local file="$1"
   local copy="${RUN_DIR}/copy"
   copy_idle_data "${copy}"
+  # Change: etcd --data-dir ${copy} ... --force-new-cluster ... (on a copy of etcd/, on loopback only)
   until start_temporary_etcd "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; do
     skip_newest_raft_snapshot "${copy}"
   done
   if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
+  # Change: etcdctl snapshot save ${file}
   run etcdctl_within "${DEADLINE_TRANSFER}" snapshot save "${file}"
   stop_temporary_etcd
   run rm -rf -- "${copy:?}"
@@ -77,5 +79,6 @@ refresh_stale_snapshot() {
   if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
   if revision=$(get_snapshot_revision etcd/member/snap/db) && ((revision <= $(<"${RUN_DIR}/revision"))); then return; fi
   info 'etcd/ has changed since it was copied: saving the snapshot again'
+  # Rarely: etcd/ has changed since it was copied
   prepare_snapshot
 }

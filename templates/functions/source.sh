@@ -182,6 +182,7 @@ prepare_snapshot() {
   remove_working_copies
   run mkdir -p -- "${RUN_DIR}"
   if [[ "${SOURCE}" == 'local' ]]; then
+    # When: no backup is restored
     salvage_snapshot "${candidate}"
     if ! revision=$(get_snapshot_revision "${candidate}"); then die_with_backups 'the snapshot of etcd/ is damaged'; fi
   fi
@@ -211,6 +212,7 @@ install_credentials() {
     archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
     if installed=$(get_checksums "${name}") && [[ "${installed}" == "${archived}" ]]; then continue; fi
     set_aside "${name}"
+    # Change: write ${name} (from the backup)
     copy_atomically "${CREDENTIALS_DIR}/${name}" "${name}"
   done
   install_missing_files "${CREDENTIALS_DIR}/files"
@@ -229,6 +231,7 @@ install_missing_files() {
   paths=$(find "${tree}" -type f -printf '/%P\n')
   while IFS= read -r path; do
     if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
+    # Change: write <path> (each other file of the backup that is missing here)
     run install -D -m 600 -- "${tree}${path}" "${path}"
     info "Installed ${path} from the backup"
   done <<<"${paths}"

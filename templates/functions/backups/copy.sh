@@ -9,6 +9,7 @@ encrypt_backup() {
   run age --encrypt "${@/#/--recipient=}" --output "${STAGING_DIR}/archive.tar.age" "${BACKUP_FILE}"
   run sync -- "${STAGING_DIR}/archive.tar.age"
   run mv -T -- "${STAGING_DIR}/archive.tar.age" "${ENCRYPTED_FILE}"
+  # Irreversible: find ... -delete (the previous copy in plan-recovery/snapshots/encrypted)
   run find "${directory}/" -name "${CLUSTER}-${HOST}-????????T??????Z-*.tar.age" ! -name "${ENCRYPTED_FILE##*/}" -delete
   remove_partial_backup
 }
@@ -31,10 +32,12 @@ copy_off_host() {
   flock --unlock "${LOCK_FD}"
 
   if [[ -n "${rsync_target}" ]]; then
+    # Change: rsync ... <backup> ${rsync_target}
     try_transfer rsync --perms --times --timeout 600 --rsh 'ssh -oBatchMode=yes' -- "${file}" "${rsync_target}" \
       || failed+=("${rsync_target}")
   fi
   if [[ -n "${rclone_target}" ]]; then
+    # Change: rclone copy <backup> ${rclone_target}
     HOME=/root http_proxy="${proxy}" https_proxy="${proxy}" try_transfer rclone copy -- "${file}" "${rclone_target}" \
       || failed+=("${rclone_target}")
   fi

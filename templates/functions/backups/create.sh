@@ -52,6 +52,7 @@ create_backup() {
   collect_configuration "${SCRATCH}/contents" "$@"
 
   # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
+  # Change: etcdctl snapshot save <file> (for a new archive in plan-recovery/snapshots)
   run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
     --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
   has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &

@@ -76,7 +76,9 @@ restore_rehearsed_backup() {
   remove_rehearsal_data
   run mkdir -p -- "${RUN_DIR}"
   run extract_snapshot "${BACKUP_FILE}" "${RUN_DIR}/snapshot.db"
+  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db --data-dir ${RUN_DIR}/copy ...
   restore_snapshot "${RUN_DIR}/snapshot.db" "${RUN_DIR}/copy" "$@"
+  # Change: etcd --data-dir ${RUN_DIR}/copy ... --force-new-cluster ... (on loopback only)
   if ! start_temporary_etcd "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; then
     failure=$(get_etcd_failure)
     die 78 "etcd does not start on the restored data: ${failure:-no error reported}" \

@@ -14,6 +14,7 @@ prune_backups() {
     size=$(du -k -- "${file}" | cut -f 1)
     count=$((count + 1)) used=$((used + size))
     if is_one_of "${file}" "${BACKUP_FILE}" "${newest_complete}"; then continue; fi
+    # Irreversible: rm ${DATA_DIR}/plan-recovery/snapshots/<backup> (beyond the newest ${keep}, or ${share}% of the disk)
     if ((count > keep || used * 100 > disk_size * share)); then run rm -- "${file}"; fi
   done <<<"${files}"
   run rm -f -- "${directory}"2???????T??????Z.db.part # an earlier release was interrupted

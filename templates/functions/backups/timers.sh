@@ -31,7 +31,9 @@ require_timer_scripts() {
 install_timer_scripts() {
   local directory="$1"
   local script
+  # Change: write {/usr/local/lib,/opt,/var/lib}/plan-${CLUSTER}-${HOST}/... (the scripts and tools, in the first that is writable)
   run mkdir -p -- "${directory}/before"
+  # Change: rm {/usr/local/lib,/opt,/var/lib}/plan-${CLUSTER}-${HOST}/{tools,tools.new}
   run rm -rf -- "${directory:?}/tools.new"
   if [[ -n "${BUNDLED_TOOLS_DIR:-}" ]]; then
     run install -D -t "${directory}/tools.new/${BUNDLED_TOOLS_DIR##*/}" -- "${BUNDLED_TOOLS_DIR}"/*
@@ -65,8 +67,8 @@ END
 }
 
 enable_timers() {
-  local directory="$1" backup_calendar="$2" rehearsal_calendar="$3"
-  local name="${directory##*/}"
+  local name="$1" directory="$2" backup_calendar="$3" rehearsal_calendar="$4"
+  # Change: write /etc/systemd/system/${name}@.service
   run install -m 644 /dev/stdin "/etc/systemd/system/${name}@.service" <<END
 [Unit]
 Description=Control Plane backup job on ${HOST}: %i
@@ -82,13 +84,16 @@ IOSchedulingClass=idle
 END
   write_timer "${name}" snapshot "${backup_calendar}"
   write_timer "${name}" rehearse "${rehearsal_calendar}"
+  # Change: systemctl daemon-reload
   run systemctl daemon-reload
+  # Change: systemctl enable --now ${name}-{snapshot,rehearse}.timer
   run systemctl enable --now "${name}-snapshot.timer" "${name}-rehearse.timer"
 }
 
 # The random delay keeps the servers from all doing this at once.
 write_timer() {
   local name="$1" job="$2" calendar="$3"
+  # Change: write /etc/systemd/system/${name}-${job}.timer
   run install -m 644 /dev/stdin "/etc/systemd/system/${name}-${job}.timer" <<END
 [Unit]
 Description=Control Plane backup timer on ${HOST}: ${job}
@@ -116,12 +121,16 @@ take_first_backup() {
 }
 
 remove_timers() {
-  local directory="$1"
-  local name="${directory##*/}" timer
+  local name="$1" directory="$2"
+  local timer
   for timer in "${name}"-{snapshot,rehearse}.timer; do
+    # Change: systemctl disable --now ${name}-{snapshot,rehearse}.timer
     if [[ -e "/etc/systemd/system/${timer}" ]]; then run systemctl disable --now "${timer}"; fi
+    # Change: rm {/etc/systemd/system/,/var/lib/systemd/timers/stamp-}${name}-{snapshot,rehearse}.timer
     run rm -f -- "/etc/systemd/system/${timer}" "/var/lib/systemd/timers/stamp-${timer}"
   done
+  # Change: rm /etc/systemd/system/${name}@.service {/usr/local/lib,/opt,/var/lib}/${name}
   run rm -rf -- "/etc/systemd/system/${name}@.service" "${directory:?}"
+  # Change: systemctl daemon-reload
   run systemctl daemon-reload
 }

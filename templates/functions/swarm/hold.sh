@@ -56,6 +56,7 @@ scale_down_hosts() {
   local -a scales=()
   deployed=$(get_deployed_hosts "$@")
   for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
+  # Change: docker service scale ${SERVICE_OF[$@]}=0
   if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
 }
 
@@ -63,6 +64,7 @@ hold_returning_servers() {
   local deployed host
   deployed=$(get_deployed_hosts "$@")
   for host in ${deployed}; do
+    # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
     if is_registered "${host}"; then hold_service "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}"; fi
   done
 }

@@ -90,6 +90,7 @@ require_service_stopped() {
 
 # Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
 stop_service() {
+  # Change: docker service scale ${SERVICE}=0
   run docker_retry service scale --detach "${SERVICE}=0"
   wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
   kill_containers
@@ -111,11 +112,13 @@ cancel_tasks() {
 kill_containers() {
   local containers id
   containers=$(get_containers)
+  # Change: docker kill <container> (of ${SERVICE})
   for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
 }
 
 # An earlier recovery may have left a hold on it.
+# Change: docker service update --replicas 1 ... ${SERVICE}
 start_service() { release_service "${SERVICE}" --replicas 1; }
 
 # Stops a returning host's Control Plane once its gate is closed. This needs no manager: see hold_service.
@@ -126,6 +129,8 @@ start_returning_service() {
   local replicas
   # Swarm starts a held service by itself, but a rollback may have scaled it down.
   replicas=$(probe_replicas "${SERVICE}")
+  # Rarely: a rollback has scaled it down
+  # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
   if [[ "${replicas}" == 0 ]]; then hold_service "${SERVICE}" "${DATA_DIR}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
@@ -170,6 +175,7 @@ retire_service() {
   local service="$1"
   local existing
   existing=$(get_service_names)
+  # Change: docker service update --replicas 0 ... ${service}
   if is_listed "${service}" "${existing}"; then release_service "${service}" --replicas 0; fi
 }
 
@@ -190,6 +196,7 @@ probe_remote_hold() {
 set_recovery_mark() {
   local node
   node=$(get_docker_info .Swarm.NodeID)
+  # Change: docker node update --availability active --label-add plan.recovery=<recovery> <node>
   run docker_retry node update --availability active --label-add "plan.recovery=${RUN_DIR##*/}" "${node}"
 }
 
@@ -197,5 +204,6 @@ set_recovery_mark() {
 clear_recovery_mark() {
   local nodes node
   nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
+  # Change: docker node update --label-rm plan.recovery <node>
   for node in ${nodes}; do run docker_retry node update --label-rm plan.recovery "${node}"; done
 }

@@ -34,17 +34,22 @@ get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.
 create_swarm() {
   local node_state address node stack_file
   stack_file=$(get_stack_file)
+  # When: the stack file is missing
+  # Change: write ${STACK_FILE} (from the backup)
   if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
   set_marker deploying
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
     address=$(get_advertise_address)
+    # Irreversible: docker swarm init --advertise-addr <address>
     run docker_once swarm init --advertise-addr "${address}"
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
+  # Change: docker node update --availability drain <node>
   run docker_retry node update --availability drain "${node}"
+  # Change: docker stack deploy --resolve-image never --compose-file - ${STACK}
   run deploy_stack "${stack_file}"
   scale_down_hosts "${HOSTS[@]}"
   pin_service "${SERVICE}" "${node}"
@@ -121,6 +126,7 @@ is_corrected_stack_pending() {
 write_corrected_stack() {
   local file
   file=$(get_stack_file)
+  # Change: write ${STACK_FILE}.corrected
   run write_file "${file}.corrected" <<<"${CORRECTED_STACK}"
 }
 
