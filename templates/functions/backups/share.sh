@@ -5,7 +5,7 @@
 is_responding() {
   local path="$1"
   local status=0 killed=137
-  timeout -s KILL 3 stat -f -- "${path}" || status="$?"
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
   ((status != killed))
 } >/dev/null 2>&1
 
