@@ -1,7 +1,7 @@
 // Benchmarks the scripts against a scripted run of the guide's commands.
 
 import { cpus } from 'node:os';
-import { etcdctl, hostOf } from './cluster.ts';
+import { etcdctl, type Host, hostOf } from './cluster.ts';
 import { recoverByHand, saveSnapshotByHand } from './guide-by-hand.ts';
 import { run } from './machines.ts';
 import { applyScript, fencing, scriptOf } from './operator.ts';
@@ -52,12 +52,12 @@ export async function measure(
     `Measured ${date}, ${cpus().length} cores (${cpus()[0]?.model ?? 'unknown'}), medians of`,
     `${rounds}: three servers, two lost, both back with their disks. ${counts}.`,
     '',
-    '| | scripts | guide by hand | ratio |',
+    '| | scripts | baseline | ratio |',
     '|---|---|---|---|',
     row('first script or block to verified', own, guide),
     row('until the API answers', ownApi, guideApi),
-    `| until a database can write | ${show(median(scripts.map((s) => s.write)))} | | |`,
-    row('restore of 1 GiB, against bare etcdutl', large.script, large.bare),
+    `| until etcd accepts a write | ${show(median(scripts.map((s) => s.write)))} | | |`,
+    row('phases 1 and 2 with 1 GiB, against `etcdutl snapshot restore`', large.script, large.bare),
     '',
     "Repairs without which the guide's blocks do not work:",
     ...repairs.map((repair) => `- ${repair}`),
@@ -98,7 +98,10 @@ async function byHand(stage: Stage): ReturnType<typeof recoverByHand> {
   return recoverByHand(stage, cluster, twoOfThree, () => returnHosts(stage, cluster, twoOfThree));
 }
 
-/** Phase 2 as a whole with 1 GiB in etcd, and etcdutl alone with the same snapshot. */
+/**
+ * Times phases 1 and 2 with 1 GiB in etcd, and etcdutl alone with the same snapshot. The phases count
+ * together because, on Swarm, phase 1 restores the snapshot and phase 2 only swaps directories.
+ */
 async function restoreLarge(stage: Stage): Promise<{ script: number; bare: number }> {
   const { cluster } = await prepare(stage, servers(3));
   const recovery = hostOf(cluster, 'host-1');
@@ -112,26 +115,28 @@ async function restoreLarge(stage: Stage): Promise<{ script: number; bare: numbe
   const { operator } = await startRecovery(stage, cluster);
   const { bundle } = operator;
   const first = scriptOf(bundle, 'prepare');
-  const prepareAgain = () => applyScript(operator, first.path, fencing(operator, first));
-  await prepareAgain();
   // Alternately, so that neither has the warmer cache.
   const bare: number[] = [];
   const script: number[] = [];
   for (let round = 1; round <= rounds; round += 1) {
-    const goal = `/data/bare-${round}`;
-    // Each undo begins another run, with a directory of its own.
-    const snapshot = `$(ls -t ${recovery.dataDirectory}/plan-recovery/*/snapshot.db | head -n 1)`;
-    const flags = `--data-dir ${goal} --bump-revision 1000000000 --mark-compacted`;
-    const restore = `sync; /opt/etcd/etcdutl snapshot restore ${snapshot} ${flags}`;
-    const alone = await run(recovery.machine, ['sh', '-c', restore]);
-    bare.push(alone.seconds);
-    await run(recovery.machine, ['rm', '-r', goal]);
-    if (round > 1) {
-      await applyScript(operator, scriptOf(bundle, 'undo').path);
-      await prepareAgain();
-    }
-    script.push((await applyScript(operator, scriptOf(bundle, 'restore').path)).seconds);
+    const phase1 = await applyScript(operator, first.path, fencing(operator, first));
+    const phase2 = await applyScript(operator, scriptOf(bundle, 'restore').path);
+    script.push(phase1.seconds + phase2.seconds);
+    bare.push(await restoreWithEtcdutl(recovery));
+    await applyScript(operator, scriptOf(bundle, 'undo').path);
   }
   stage.note(`restore: ${median(script)} s by script, ${median(bare)} s bare`);
   return { script: median(script), bare: median(bare) };
+}
+
+/** Returns the seconds that etcdutl takes to restore the snapshot of the latest recovery. */
+async function restoreWithEtcdutl({ machine, dataDirectory }: Host): Promise<number> {
+  const target = '/data/bare';
+  const snapshot = `$(ls -t ${dataDirectory}/plan-recovery/*/snapshot.db | head -n 1)`;
+  const flags = `--data-dir ${target} --bump-revision 1000000000 --mark-compacted`;
+  await run(machine, ['sync']);
+  const restore = `/opt/etcd/etcdutl snapshot restore ${snapshot} ${flags}`;
+  const { seconds } = await run(machine, ['sh', '-c', restore]);
+  await run(machine, ['rm', '-r', target]);
+  return seconds;
 }
