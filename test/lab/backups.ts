@@ -1,14 +1,11 @@
 // Takes backups with a bundle's own scripts and keeps copies outside the machines.
 
-import { cp, mkdir, readdir, readFile } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { mkdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { $ } from 'zx';
-import { type Cluster, type Host, hostOf } from './cluster.ts';
+import { type Cluster, hostOf } from './cluster.ts';
 import { rootOf } from './machines.ts';
 import { applyScript, type Operator, scriptOf } from './operator.ts';
-
-/** The rsync target on each machine. It stands for a mounted share, which outlives the machine. */
-export const backupShare = '/srv/backups/';
 
 /** Runs the backup script on a host and returns the path of the new archive there. */
 export async function takeBackup(owner: Operator, hostId: string): Promise<string> {
@@ -21,21 +18,6 @@ export async function takeBackup(owner: Operator, hostId: string): Promise<strin
   const file = /^file (.+)$/mu.exec(record)?.[1];
   if (file === undefined) throw new Error(`${hostId} recorded no backup:\n${record}`);
   return file;
-}
-
-/** Copies the one file on a host's backup share into `directory` and returns its name. */
-export async function fetchOffHostCopy(host: Host, directory: string): Promise<string> {
-  const share = join(rootOf(host.machine), backupShare);
-  const entries = await readdir(share, { recursive: true, withFileTypes: true });
-  const files = entries
-    .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath, entry.name));
-  const [file] = files;
-  if (files.length !== 1 || !file?.endsWith('.tar.age')) {
-    throw new Error(`expected one encrypted archive from ${host.id}, found: ${files.join(', ')}`);
-  }
-  await cp(file, join(directory, basename(file)));
-  return basename(file);
 }
 
 /** Creates a directory on the operator's workstation. */

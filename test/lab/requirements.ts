@@ -11,6 +11,7 @@ const needed: Readonly<Record<string, string>> = {
   curl: 'curl',
   docker: 'docker.io',
   dockerd: 'docker.io',
+  dropbear: 'dropbear-bin',
   ip: 'iproute2',
   iptables: 'iptables',
   jq: 'jq',
@@ -18,6 +19,7 @@ const needed: Readonly<Record<string, string>> = {
   openssl: 'openssl',
   rsync: 'rsync',
   setpriv: 'util-linux',
+  ssh: 'openssh-client',
   unshare: 'util-linux',
 };
 

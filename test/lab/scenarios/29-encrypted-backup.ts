@@ -3,13 +3,8 @@
 
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import {
-  backupShare,
-  createOffHostDirectory,
-  fetchOffHostCopy,
-  generateAgeKey,
-  takeBackup,
-} from '../backups.ts';
+import { fetchOffHostCopy, startBackupServer } from '../backup-server.ts';
+import { createOffHostDirectory, generateAgeKey, takeBackup } from '../backups.ts';
 import { hostOf, writeKnown } from '../cluster.ts';
 import { copyIn } from '../machines.ts';
 import { applyScript, compileHealthyBundle, scriptOf, sendOperator } from '../operator.ts';
@@ -42,13 +37,14 @@ export const encryptedBackup: Scenario = {
     const offHost = await createOffHostDirectory(cluster);
     const recipient = await generateAgeKey(join(offHost, 'backup.key'));
     await generateAgeKey(join(offHost, 'wrong.key'));
-    const before = { rsync: backupShare, recipients: [recipient] };
+    const server = await startBackupServer(cluster);
+    const before = { rsync: server.target, recipients: [recipient] };
 
     const bundle = await compileHealthyBundle(cluster, { before });
     const owner = await sendOperator(cluster, bundle, `${stage.name}-before`);
     await takeBackup(owner, host.id);
     await applyScript(owner, scriptOf(bundle, 'rehearse', host.id).path);
-    const archive = await fetchOffHostCopy(host, offHost);
+    const archive = await fetchOffHostCopy(server, host, offHost);
     const bytes = await readFile(join(offHost, archive));
     await writeFile(join(offHost, 'truncated.tar.age'), bytes.subarray(0, -1000));
 
@@ -60,7 +56,7 @@ export const encryptedBackup: Scenario = {
       '/root/staging',
     );
     await takeBackup(neighbour, 'host-3');
-    const foreign = await fetchOffHostCopy(hostOf(cluster, 'host-3'), offHost);
+    const foreign = await fetchOffHostCopy(server, hostOf(cluster, 'host-3'), offHost);
 
     const late = await writeKnown(host, 'after-the-backup', 5);
     await lose(stage, cluster, [host.id, ...twoOfThree]);
