@@ -135,13 +135,13 @@ export async function databasesOf(cluster: Cluster, asked: Host): Promise<string
   return `${databases.length} databases ${createHash('sha256').update(text).digest('hex')}`;
 }
 
-/** Every plain file below a folder of a machine's disk; etcd's own scratch files are left out. */
+/** Every plain file below a folder of a machine's disk; etcd's scratch files and Postgres's data are left out. */
 async function filesBelow(folder: string): Promise<readonly FileMark[]> {
   const marks: FileMark[] = [];
   const walk = async (path: string): Promise<void> => {
     for (const entry of await readdir(path, { withFileTypes: true }).catch(() => [])) {
       const inner = join(path, entry.name);
-      if (entry.isDirectory()) await walk(inner);
+      if (entry.isDirectory() && entry.name !== 'pgdata') await walk(inner);
       else if (entry.isFile() && !entry.name.endsWith('.tmp'))
         marks.push(await mark(folder, inner));
     }

@@ -8,14 +8,22 @@ import { until } from './machines.ts';
  * no Postgres image here, so there it ends as `failed`, with its instance records in place. That takes
  * seconds to minutes: each Docker release gives up pulling after another time.
  */
-export async function createDatabase(
+export function createDatabase(
   cluster: Cluster,
   id: string,
   hostIds: readonly string[],
 ): Promise<void> {
+  const nodes = hostIds.map((host, index) => ({ name: `n${index + 1}`, host_ids: [host] }));
+  return createDatabaseWithNodes(cluster, id, nodes);
+}
+
+export async function createDatabaseWithNodes(
+  cluster: Cluster,
+  id: string,
+  nodes: readonly { readonly name: string; readonly host_ids: readonly string[] }[],
+): Promise<void> {
   const [asked] = serversOf(cluster);
   if (asked === undefined) throw new Error('a cluster needs a server host');
-  const nodes = hostIds.map((host, index) => ({ name: `n${index + 1}`, host_ids: [host] }));
   const admin = { username: 'admin', password: 'pw', db_owner: true, attributes: ['LOGIN'] };
   const spec = { database_name: 'app', database_users: [admin], nodes };
   const made = await mustAnswer(cluster, asked, 'POST', '/v1/databases', [200], { id, spec });

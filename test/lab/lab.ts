@@ -89,7 +89,9 @@ async function main(): Promise<number> {
 /** A real binary has one generation, so only that one's scenarios can run against it. */
 function chosen(names: readonly string[], all: boolean): readonly Scenario[] {
   const real = process.env.PLAN_LAB_CONTROL_PLANE !== undefined;
-  const fitting = scenarios.filter((one) => !real || one.generation === realGeneration());
+  const fitting = scenarios.filter(
+    (one) => !real || (one.generation === realGeneration() && one.standInOnly !== true),
+  );
   return names.length === 0
     ? fitting.filter((one) => real || all || one.extra !== true)
     : names.flatMap((name) => fitting.filter((one) => one.name === name));

@@ -72,6 +72,8 @@ export type Scenario = {
   readonly extra?: boolean;
   /** Starts first, so that the lanes of a run end at about the same time. */
   readonly long?: boolean;
+  /** Does not run against a real Control Plane. */
+  readonly standInOnly?: boolean;
   /** As in `npm run lab -- NAME`. */
   readonly name: string;
   readonly title: string;

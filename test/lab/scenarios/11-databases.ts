@@ -4,9 +4,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, type Host, hostOf, waitHealthy } from '../cluster.ts';
 import { installDatabases } from '../databases/install.ts';
+import { dynamic } from '../databases/layout.ts';
 import {
   createPair,
-  dynamic,
   loginsOf,
   type Pair,
   readLastLogs,

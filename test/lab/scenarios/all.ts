@@ -21,6 +21,7 @@ import { sevenServers } from './27-seven-servers.ts';
 import { damagedSurvivor } from './28-damaged-survivor.ts';
 import { encryptedBackup } from './29-encrypted-backup.ts';
 import { ordinarySite } from './30-ordinary-site.ts';
+import { staleBackup } from './31-stale-backup.ts';
 import { losses } from './losses.ts';
 
 const all: readonly Scenario[] = [
@@ -49,6 +50,7 @@ const all: readonly Scenario[] = [
   damagedSurvivor,
   encryptedBackup,
   ordinarySite,
+  staleBackup,
 ];
 
 export const scenarios: readonly Scenario[] = [...all].sort(

@@ -40,9 +40,12 @@ export async function createDatabase(cluster: Cluster, database: Database): Prom
     ...database.spec,
   };
   await runTask(cluster, id, 'POST', '/v1/databases', { id, spec });
-  const table = 'CREATE TABLE IF NOT EXISTS writes (id uuid PRIMARY KEY)';
   // Right after creation, DDL may not replicate yet.
-  for (const node of nodes) await query(cluster, node, table);
+  for (const node of nodes) await createWritesTable(cluster, node);
+}
+
+export async function createWritesTable(cluster: Cluster, node: DatabaseNode): Promise<void> {
+  await query(cluster, node, 'CREATE TABLE IF NOT EXISTS writes (id uuid PRIMARY KEY)');
 }
 
 /** Sends a request that changes a database, and waits for its task to complete. */
@@ -71,10 +74,14 @@ export async function runTask(
 }
 
 /** The psql command that connects to whichever instance of the node accepts writes. */
-export function buildPsqlCommand(cluster: Cluster, node: DatabaseNode): readonly string[] {
+export function buildPsqlCommand(
+  cluster: Cluster,
+  node: DatabaseNode,
+  session: 'read-write' | 'any' = 'read-write',
+): readonly string[] {
   const addresses = node.host_ids.map((id) => hostOf(cluster, id).machine.address);
   const settings = [
-    `host=${addresses.join(',')} port=${node.port} target_session_attrs=read-write sslmode=disable`,
+    `host=${addresses.join(',')} port=${node.port} target_session_attrs=${session} sslmode=disable`,
     'connect_timeout=2 tcp_user_timeout=3000 keepalives_idle=2 keepalives_interval=1',
   ];
   return ['psql', '-XqAt', '--dbname', settings.join(' ')];
@@ -82,8 +89,35 @@ export function buildPsqlCommand(cluster: Cluster, node: DatabaseNode): readonly
 
 /** Runs SQL on the node's primary, waiting for one if necessary, and returns the rows. */
 export function query(cluster: Cluster, node: DatabaseNode, sql: string): Promise<string[]> {
-  const argv = [...buildPsqlCommand(cluster, node), '--command', sql];
-  return until(`${sql} on ${node.name}, port ${node.port}`, 120, async () => {
+  return runPsql(cluster, buildPsqlCommand(cluster, node), sql);
+}
+
+/** Runs SQL on the node's instance on one host, primary or not, and returns the rows. */
+export function queryInstance(
+  cluster: Cluster,
+  node: DatabaseNode,
+  hostId: string,
+  sql: string,
+): Promise<string[]> {
+  return runPsql(cluster, buildPsqlCommand(cluster, { ...node, host_ids: [hostId] }, 'any'), sql);
+}
+
+/** The number of rows in `writes`, by host. */
+export async function countRowsPerInstance(
+  cluster: Cluster,
+  node: DatabaseNode,
+): Promise<ReadonlyMap<string, number>> {
+  const counts = new Map<string, number>();
+  for (const hostId of node.host_ids) {
+    const [count] = await queryInstance(cluster, node, hostId, 'SELECT count(*) FROM writes');
+    counts.set(hostId, Number(count));
+  }
+  return counts;
+}
+
+function runPsql(cluster: Cluster, psql: readonly string[], sql: string): Promise<string[]> {
+  const argv = [...psql, '--command', sql];
+  return until(argv.join(' '), 120, async () => {
     const { status, stdout } = await outside(cluster.network, argv, { env: clientEnvironment });
     return status === 0 ? stdout.split('\n').filter(Boolean) : sleep(1000, null);
   });

@@ -1,12 +1,14 @@
 // Recoveries of a real Control Plane with real Spock databases. They exist only if there is a Postgres image.
 
 import assert from 'node:assert/strict';
-import { stackFile } from '../cluster.ts';
+import { type Cluster, stackFile } from '../cluster.ts';
+import { findTable } from '../database-table.ts';
 import { carry, compileHealthyBundle } from '../operator.ts';
 import type { Outcome, Scenario, Stage } from '../stage.ts';
 import { createSpockCluster } from './cluster.ts';
 import { createDatabase, type Database } from './databases.ts';
 import { startIncident } from './incident.ts';
+import { promotions } from './promotions.ts';
 import { type Situation, situations } from './situations.ts';
 
 const usualDatabases: readonly Database[] = [
@@ -20,7 +22,7 @@ const usualDatabases: readonly Database[] = [
 export const spockScenarios: readonly Scenario[] =
   process.env.PLAN_LAB_POSTGRES_IMAGE === undefined
     ? []
-    : situations.map((situation) => ({
+    : [...situations, ...promotions].map((situation) => ({
         name: `40-${situation.name}`,
         title: `Spock databases under continuous writes: ${situation.name}`,
         generation: '0.9',
@@ -32,6 +34,16 @@ async function runSituation(stage: Stage, situation: Situation): Promise<Outcome
   const { databases = usualDatabases } = situation;
   const cluster = await createSpockCluster(stage);
   await Promise.all(databases.map((database) => createDatabase(cluster, database)));
+  return playSituation(stage, cluster, { ...situation, databases });
+}
+
+/** Takes a cluster that has the situation's databases through its incident, under continuous writes. */
+export async function playSituation(
+  stage: Stage,
+  cluster: Cluster,
+  situation: Situation & Required<Pick<Situation, 'databases'>>,
+): Promise<Outcome> {
+  const { databases } = situation;
   const bundle = await compileHealthyBundle(cluster, { stackFile });
   for (const host of cluster.hosts) await carry(bundle, host);
   const incident = await startIncident({ stage, cluster, bundle, databases }, situation.name);
@@ -39,7 +51,10 @@ async function runSituation(stage: Stage, situation: Situation): Promise<Outcome
   const { commands } = incident;
   const seconds = (Date.now() - (commands[0]?.at ?? Number.NaN)) / 1000;
   const results = await incident.measure();
-  const proofs = results.map(({ text }) => text);
+  const table = commands
+    .map(({ output }) => findTable(output))
+    .findLast((lines) => lines.length > 0);
+  const proofs = [...results.map(({ text }) => text), ...(table ?? [])];
   // Replication is asynchronous, so a lost disk can take its last commit with it.
   const tolerated = cluster.hosts.filter(({ machine }) => machine.power.disks > 1).length;
   const behind = results.filter(({ missing }) => missing > tolerated).map(({ label }) => label);

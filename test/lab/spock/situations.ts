@@ -178,7 +178,10 @@ async function databaseLosesEveryNode(incident: Incident): Promise<void> {
 }
 
 /** The operator logs in a minute later. By then, nodes that have a replica are read-only. */
-export async function loseQuorum({ stage, cluster }: Incident, hosts: readonly string[]): Promise<void> {
+export async function loseQuorum(
+  { stage, cluster }: Incident,
+  hosts: readonly string[],
+): Promise<void> {
   await lose(stage, cluster, hosts);
   await sleep(60_000);
 }

@@ -8,10 +8,10 @@ import { buildPsqlCommand, clientEnvironment, type DatabaseNode } from './databa
 
 export type Commit = { readonly id: string; readonly at: number };
 
-export type Writer = { readonly commits: readonly Commit[]; readonly stop: () => Promise<void> };
+export type Writer = { readonly stop: () => Promise<void> };
 
-export function startWriter(cluster: Cluster, node: DatabaseNode): Writer {
-  const commits: Commit[] = [];
+/** Appends to `commits` until it is stopped. */
+export function startWriter(cluster: Cluster, node: DatabaseNode, commits: Commit[]): Writer {
   const argv = [
     '--target',
     String(cluster.network.pid),
@@ -39,5 +39,5 @@ export function startWriter(cluster: Cluster, node: DatabaseNode): Writer {
     disconnect();
     return finished;
   };
-  return { commits, stop };
+  return { stop };
 }

@@ -261,12 +261,16 @@ func (a *app) watchInstances(ctx context.Context) {
 }
 
 func (a *app) refreshInstance(ctx context.Context, instance storedInstance) error {
+	patroni, err := a.askPatroni(ctx, instance)
+	if err != nil {
+		return err
+	}
 	return put(ctx, a.node.client, instance.statusKey(), instanceStatusRecord{
 		DatabaseID: instance.DatabaseID, InstanceID: instance.InstanceID,
 		Status: instanceStatus{
 			UpdatedAt: time.Now(), Hostname: a.settings.hostname,
 			Addresses: a.settings.clientAddresses, Port: 5432,
-			PatroniState: "running", Role: "primary",
+			PatroniState: patroni.State, Role: patroni.Role,
 		},
 	})
 }
