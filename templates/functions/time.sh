@@ -38,9 +38,21 @@ poll_until() {
 # Like poll_until, but exits when the time is up.
 wait_for() {
   local limit="$1" subject="$2"
-  if ! poll_until "$@"; then
-    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
+wait_for_service() {
+  local service="$1" limit="$2" subject="$3"
+  if ! poll_until "${@:2}"; then
+    require_no_service_error "${service}"
+    die_waiting "${limit}" "${subject}"
   fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
 # Prints how long ago a Unix time was, such as "3 h 12 min".

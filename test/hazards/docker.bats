@@ -102,3 +102,24 @@ done
     assert_fix 'docker swarm init --force-new-cluster'
   done
 }
+
+@test "a hold lifts the limits under which Swarm would give up, and phase 8 puts them back" {
+  local service=service/control-plane_host-2
+  get_limits() { (cd "${WORLD}/state/${service}" && cat restart-{condition,max-attempts} update-failure-action | xargs); }
+  world_before "${start}"
+  set_state "${service}/restart-condition" on-failure
+  set_state "${service}/restart-max-attempts" 3
+  set_state "${service}/update-failure-action" rollback
+  applied "${start}"
+  assert_equal "$(get_limits)" 'any 0 pause'
+  for host in host-2 host-3 host-1; do recovered "${host}" ''; done
+  assert_equal "$(get_limits)" 'on-failure 3 rollback'
+  refute grep -q plan.recovery "${WORLD}/state/${service}/labels"
+}
+
+@test "a wait that times out shows the task's own error" {
+  world_before "${start}"
+  set_state service/control-plane_host-1/constraint node.id==other
+  set_state service/control-plane_host-1/error 'No such image: control-plane:v0.10.0'
+  fails 75 'control-plane_host-1 does not start: Rejected 6 seconds ago "No such image' "${start}"
+}

@@ -3,18 +3,31 @@
 hold_service() {
   local service="$1" data_dir="$2"
   local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
-  local saved_delay delay mode
-  local -a labels=()
+  local saved_delay delay mode limits limit
+  local -a changes=()
+  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   saved_delay=$(get_saved_restart_delay "${service}")
   if [[ -z "${saved_delay}" ]]; then
     delay=$(get_service_spec "${service}" '(.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9')
     mode=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))')
-    labels=(--label-add "plan.recovery.env=${delay}s")
-    if [[ -n "${mode}" ]]; then labels+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
+    changes=(--label-add "plan.recovery.env=${delay}s")
+    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
   fi
+  limits=$(get_restart_limits "${service}")
+  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
+  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
   # Docker reads a mount as a CSV record.
   run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
-    "${labels[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+}
+
+# A held task fails until the gate opens. Prints OPTION=VALUE for each setting under which Swarm would give up on it.
+get_restart_limits() {
+  local service="$1"
+  get_service_spec "${service}" '[
+    "restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+    "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+    "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" ")'
 }
 
 # Prints nothing unless the service is held.
@@ -26,7 +39,7 @@ get_saved_restart_delay() {
 # Updates a service with the given options, and removes its hold if it has one.
 release_service() {
   local service="$1"
-  local saved_delay saved_mode
+  local saved_delay saved_mode limits limit
   local -a changes=("${@:2}")
   saved_delay=$(get_saved_restart_delay "${service}")
   if [[ -n "${saved_delay}" ]]; then
@@ -38,6 +51,9 @@ release_service() {
     else
       changes+=(--env-rm PGEDGE_ETCD_MODE)
     fi
+    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
+    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
+    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
   fi
   run docker_retry service update "${changes[@]}" --detach "${service}"
 }

@@ -9,6 +9,10 @@ change_swarm() {
       is "host/${WORLD_HOST}/container" "${target}" || daemon_error "Cannot kill container: ${target}: No such container"
       stop_container "${WORLD_HOST}"
       ;;
+    'pull '*)
+      is registry yes || daemon_error "manifest for ${target} not found"
+      put "host/${WORLD_HOST}/no-image" no
+      ;;
     'swarm init') init_swarm "${@:3}" ;;
     'swarm leave') leave_swarm "${WORLD_HOST}" ;;
     'node update') update_node "${@:3}" ;;
@@ -92,6 +96,7 @@ update_service() {
       --force) force=yes ;;
       --replicas) scale_service "${service}" "$2" && shift ;;
       --restart-delay) put "${folder}/delay" "${2/%000000000ns/s}" && shift ;;
+      --restart-condition | --restart-max-attempts | --update-failure-action) put "${folder}/${1#--}" "$2" && shift ;;
       --env-add) replace_line "${folder}/env" "${2%%=*}" "$2" && shift ;;
       --env-rm) replace_line "${folder}/env" "$2" && shift ;;
       --label-add) replace_line "${folder}/labels" "${2%%=*}" "$2" && shift ;;

@@ -5,6 +5,7 @@ serve_engine() {
   case "${METHOD} ${ROUTE}" in
     'POST /swarm/join') join_swarm ;;
     'POST /networks/create' | 'POST /services/create') create_object ;;
+    'GET /distribution/'*) if is registry yes; then reply 200 '{}'; else reply 500 '{"message":"no such host"}'; fi ;;
     *) unsupported "engine ${METHOD} ${ROUTE}" ;;
   esac
 }

@@ -31,12 +31,15 @@ describe_node() {
 }
 
 describe_service() {
-  local service="$1" host data image scale delay env constraints key value labels='' mounts
+  local service="$1" host data image scale delay env constraints key value labels='' mounts condition attempts action
   require_object service "${service}"
   take host "service/${service}/host"
   take data "host/${host}/data"
   take image image
   take scale "service/${service}/scale"
+  take condition "service/${service}/restart-condition" any
+  take attempts "service/${service}/restart-max-attempts" 0
+  take action "service/${service}/update-failure-action" pause
   take delay "service/${service}/delay"
   if [[ "${delay}" == *ns ]]; then delay="${delay%ns}"; else delay=$((${delay%s} * 1000000000)); fi
   take_json_list env "service/${service}/env"
@@ -50,9 +53,10 @@ describe_service() {
   done <"${STATE_DIR}/service/${service}/mounts"
   printf -v JSON '{"ID":"%s","Version":{"Index":11},"Spec":{"Name":"%s","Labels":{%s},"TaskTemplate":{
     "ContainerSpec":{"Image":"%s","Args":["run"],"Env":[%s],"Mounts":[%s]},"Networks":[{"Target":"host"}],
-    "RestartPolicy":{"Condition":"any","Delay":%s,"MaxAttempts":0},"Placement":{"Constraints":[%s]}},
-    "Mode":{"Replicated":{"Replicas":%s}}}}' \
-    "${service}"{,} "${labels}" "${image}" "${env}" "${mounts#,}" "${delay}" "${constraints}" "${scale}"
+    "RestartPolicy":{"Condition":"%s","Delay":%s,"MaxAttempts":%s},"Placement":{"Constraints":[%s]}},
+    "UpdateConfig":{"FailureAction":"%s"},"Mode":{"Replicated":{"Replicas":%s}}}}' \
+    "${service}"{,} "${labels}" "${image}" "${env}" "${mounts#,}" "${condition}" "${delay}" "${attempts}" \
+    "${constraints}" "${action}" "${scale}"
 }
 
 describe_object() {

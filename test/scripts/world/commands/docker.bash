@@ -3,7 +3,7 @@
 
 is_mutation() {
   if [[ "$*" == *plan-recovery-query* ]]; then return 1; fi
-  [[ "$1" == kill || "$*" == *'pg_ctl stop'* || "${2:-}" =~ ^(update|scale|init|leave|demote|promote|rm|deploy)$ ]]
+  [[ "$1" == kill || "$1" == pull || "$*" == *'pg_ctl stop'* || "${2:-}" =~ ^(update|scale|init|leave|demote|promote|rm|deploy)$ ]]
 }
 
 daemon_error() {
@@ -21,7 +21,10 @@ respond() {
     printf 'Cannot connect to the Docker daemon at unix:///var/run/docker.sock. Is the docker daemon running?\n' >&2
     return 1
   fi
-  if [[ "$1" =~ ^(node|service|stack)$ ]]; then require_manager; fi
+  if [[ "$1 ${2:-}" == 'stack config' ]]; then # as in Docker 20.10
+    printf 'unknown flag: --compose-file\n' >&2
+    return 125
+  elif [[ "$1" =~ ^(node|service|stack|secret|config)$ ]]; then require_manager; fi
   if [[ "$*" =~ \ (label=pgedge\.|postgres-|plan-recovery-query) ]]; then
     load commands/docker-postgres
     respond_for_postgres "$@"
@@ -36,6 +39,8 @@ respond() {
     info) print_info ;;
     ps) list_containers ;;
     'inspect '*) inspect object "${WORDS[@]:1}" ;;
+    'image inspect') ! is "host/${WORLD_HOST}/no-image" yes || daemon_error "No such image: ${WORDS[2]}" ;;
+    'secret inspect' | 'config inspect' | 'network inspect') require_object "${WORDS[0]}" "${WORDS[2]}" ;;
     'network ls') (cd "${STATE_DIR}/network" && printf '%s\n' bridge host none *) ;;
     'node ls') list_nodes ;;
     'node inspect') inspect node "${WORDS[@]:2}" ;;
@@ -163,6 +168,11 @@ list_services() {
 list_tasks() {
   local service="$1" task
   require_object service "${service}"
+  if [[ "${FORMAT}" == '{{.CurrentState}} {{.Error}}' ]]; then
+    take task "service/${service}/error"
+    printf '%s\n' 'Ready 1 second ago ' "Rejected 6 seconds ago ${task:+\"${task}\"}"
+    return
+  fi
   [[ "${FORMAT}${FILTERS[*]}" =~ ^(desired-state=(running|ready) ?)*$ ]] || unsupported "service ps ${FORMAT} ${FILTERS[*]}"
   take task "service/${service}/task"
   if [[ -z "${FILTERS[*]}" ]] || ! is "service/${service}/scale" 0; then printf '%s\n' "${task%% *}"; fi

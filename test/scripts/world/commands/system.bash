@@ -16,7 +16,8 @@ is_mutation() {
 respond() {
   case "${COMMAND}" in
     df | dpkg-query) "fake_${COMMAND//-/_}" "$@" ;;
-    rsync | ss) ;;
+    rsync) fake_rsync "${@: -2}" ;;
+    ss) ;;
     flock) exec flock --timeout 0.3 "${@:3}" ;;
     hostname) printf '%s\n' "${WORLD_HOST}" ;;
     touch) if [[ " $*" =~ \ (-r|--reference) ]]; then exec touch "$@"; else exec touch -d "@${CLOCK}" "$@"; fi ;;
@@ -33,6 +34,12 @@ fake_df() {
   take free free
   if [[ -z "${free}" ]]; then exec df "$@"; fi
   printf 'Avail\n%s\n' "${free}"
+}
+
+# Every remote directory is the world's off-host/.
+fake_rsync() {
+  mkdir -p "${WORLD}/off-host"
+  if [[ "$1" == *:* ]]; then cp -- "${WORLD}/off-host/${1##*/}" "$2"; else cp -- "$1" "${WORLD}/off-host/"; fi
 }
 
 fake_dpkg_query() {

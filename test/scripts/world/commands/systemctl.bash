@@ -58,6 +58,8 @@ show_property() {
     LoadState) if is unit "${*: -1}"; then value=loaded; else value=not-found; fi ;;
     ActiveState) take value "host/${WORLD_HOST}/unit" inactive ;;
     MainPID) if is "host/${WORLD_HOST}/cp" off failing; then value=0; else value=4194000; fi ;;
+    Result) if is "host/${WORLD_HOST}/cp" failing; then value=exit-code; else value=success; fi ;;
+    ExecMainStatus) value=1 ;;
     EnvironmentFiles) value='' ;;
     ExecStart) value='{ path=/usr/sbin/pgedge-control-plane ; argv[]=/usr/sbin/pgedge-control-plane run }' ;;
     Environment) value=$(sed -n 's/^Environment=//p' "${STATE_DIR}/host/${WORLD_HOST}/drop-ins") ;;
