@@ -2,7 +2,10 @@
 
 import { editDistance } from '../text/edit-distance.ts';
 
-/** Errors fail the command, and so do warnings under --strict. Notes never do. */
+/**
+ * Errors fail the command, and so do warnings under --strict. Notes never do, so advice that is added
+ * after a release is a note.
+ */
 export type Severity = 'error' | 'warning' | 'note';
 
 interface CodeEntry {
@@ -228,10 +231,14 @@ export const codes = {
     'setting belongs to the other orchestrator',
     '"swarm" and the "service" of a host apply only to Docker Swarm, and "systemd" applies only to systemd. The setting would be ignored, which usually means that "orchestrator" is wrong or missing. It defaults to "swarm".',
   ),
-  INV058: warning(
+  INV058: note(
     'off-host backups are not encrypted',
     'A backup contains the cluster CA key and the credentials stored in etcd. Anyone who can read the rsync or rclone destination can impersonate a host.',
     'Create a key with "age-keygen -o KEYFILE", add its public key to before.recipients, and store KEYFILE outside the cluster.',
+  ),
+  INV059: warning(
+    'the off-host target is a local directory',
+    'rsync and rclone take a target without a colon for a directory on the same machine, so "backup@example.com" or "s3/acme" never leaves the server. Write USER@HOST:DIRECTORY for rsync and REMOTE:PATH for rclone. An absolute path is accepted for a mounted share.',
   ),
   INV060: error(
     'the file is not an inventory',
@@ -239,7 +246,11 @@ export const codes = {
   ),
   INV061: error(
     'placeholder from "plan init" is not filled in',
-    'Where "plan init" cannot determine a value, it writes a placeholder that starts with "??" and explains how to find it. Replace it with the real value. A machine id may also be null, in which case scripts identify the host by its addresses.',
+    'Where "plan init" cannot determine a value, it writes a placeholder that starts with "??" and explains how to find it. Replace it with the real value. An optional value may also be null, without quotes.',
+  ),
+  INV062: note(
+    'no backup leaves the servers',
+    'Every server keeps its own backups, which is enough while one of them survives. If all are lost, only a copy elsewhere can restore the Control Plane. Set before.rsync or before.rclone, or let other backup software collect plan-recovery/snapshots/encrypted/.',
   ),
   PLAN001: error(
     'the plan file is not JSON',

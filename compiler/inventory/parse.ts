@@ -24,6 +24,7 @@ import {
   type Path,
   readJson,
 } from './json.ts';
+import { tidyPastedValues } from './pasted.ts';
 import { getPlaceholderHint } from './placeholder.ts';
 import { checkInventoryRules } from './rules/all.ts';
 import { type Draft, type DraftHost, markHostsLost } from './rules/draft.ts';
@@ -44,13 +45,15 @@ import {
   systemdObject,
 } from './schema.ts';
 
-/** `diagnostics` holds only warnings if ok, and at least one error if not. */
-export type ParseResult = Result<{
-  inventory: Inventory;
+export interface ParsedInventory {
+  readonly inventory: Inventory;
   /** Position of a value, by its path in the text (hosts in the order of the text). */
-  locate: Locate;
-  diagnostics: readonly Diagnostic[];
-}>;
+  readonly locate: Locate;
+  /** Warnings and notes. */
+  readonly diagnostics: readonly Diagnostic[];
+}
+
+export type ParseResult = Result<ParsedInventory>;
 
 /**
  * Reads an inventory. Never throws because of its text. Syntax problems are reported alone, because
@@ -72,6 +75,7 @@ export function parseInventory(
   const other = document.broken ? detectTextType(text, file) : detectJsonType(document.value, file);
   if (other !== null) return fail(wrongFile(other, file));
   if (document.broken) return { ok: false, diagnostics: sortDiagnostics(document.diagnostics) };
+  tidyPastedValues(document.value);
   applySystemdDefaults(document.value);
   let checked = inventoryObject.safeParse(document.value);
   if (!checked.success && unquoteNumbers(document.value, checked.error.issues)) {

@@ -30,6 +30,16 @@ export function fitsSocket(path: string): boolean {
   return Buffer.byteLength(path) <= longestSocket;
 }
 
+/** Removes doubled slashes and "." from an absolute path. ".." stays, because it may follow a symlink. */
+export function tidyPath(path: string): string {
+  return path.startsWith('/') ? path.replace(/\/(?:\.?\/)+/gu, '/') : path;
+}
+
+/** Also removes the trailing slash that shell completion adds. */
+export function tidyDirectory(path: string): string {
+  return tidyPath(path).replace(/^(\/.+?)\/\.?$/su, '$1');
+}
+
 /** Virtual file systems. */
 const virtual = ['/dev', '/proc', '/sys'];
 

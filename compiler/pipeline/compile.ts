@@ -16,6 +16,7 @@ import {
   reportProblems,
 } from '../diagnostics/result.ts';
 import { loadTemplates } from '../emit/templates.ts';
+import { checkOffHostCopy } from '../inventory/off-host.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import type { Inventory } from '../inventory/schema.ts';
 import { inputName, planLimit, readInputText } from '../io/read.ts';
@@ -91,8 +92,9 @@ export async function compileText(
 
   const destination = request.destination ?? getDefaultDestination(file, parsed.inventory);
   const delivery = await deliverBundle(files, destination, checks);
+  const notes = isBeforeIncident(plans) ? checkOffHostCopy(parsed, file) : [];
   const report = summarizeDelivery(delivery, plans, inspected.tools);
-  return { ...report, diagnostics: [...warnings, ...report.diagnostics], sources };
+  return { ...report, diagnostics: [...warnings, ...notes, ...report.diagnostics], sources };
 }
 
 /** Without --lost, a comparison assumes the losses that the existing bundle was compiled for. */
@@ -114,6 +116,11 @@ function findTools({ tools = null, destination }: CompileRequest, checks: Checks
 
 function getDefaultDestination(file: string, { cluster }: Inventory): Destination {
   return { directory: join(dirname(file), cluster), compareOnly: false };
+}
+
+/** During an incident, advice on backups would only distract. */
+function isBeforeIncident(plans: readonly Plan[]): boolean {
+  return plans.every(({ quorum }) => quorum.verdict !== 'lost');
 }
 
 /** The plans of a valid inventory: one, or before an incident one for each candidate. */

@@ -44,7 +44,7 @@ export interface QuorumReport extends Quorum {
 const recoveryOnlyCodes: ReadonlySet<Code> = new Set([
   ...(['INV028', 'INV032', 'INV034', 'INV035', 'INV036', 'INV037'] as const),
   ...(['INV038', 'INV039', 'INV040', 'INV041'] as const),
-  ...(['INV050', 'INV051', 'INV052', 'INV053', 'INV058'] as const),
+  ...(['INV050', 'INV051', 'INV052', 'INV053', 'INV058', 'INV059'] as const),
 ]);
 
 /** Assesses quorum even if a recovery is impossible or unnecessary. */

@@ -1,7 +1,8 @@
 // Rules for the snapshot to restore and for scheduled backups.
 
 import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
-import { isInside } from '../path.ts';
+import { getRemote } from '../off-host.ts';
+import { isInside, tidyDirectory } from '../path.ts';
 import { exampleRecipient } from '../schema.ts';
 import {
   type Draft,
@@ -16,6 +17,7 @@ export const snapshotRules: readonly Rule[] = [
   checkSnapshotSource,
   checkTotalLoss,
   checkSnapshotLocation,
+  checkBackupTargets,
   checkBackupEncryption,
   checkExampleRecipient,
 ];
@@ -101,6 +103,32 @@ function checkSnapshotLocation(draft: Draft, report: Reporter): readonly Diagnos
         'For the data of the host itself, use source "salvage". Otherwise copy the file to another directory.',
     }),
   ];
+}
+
+const targetForms = { rsync: 'USER@HOST:DIRECTORY', rclone: 'REMOTE:PATH' } as const;
+
+/** Any other absolute path may be a mounted share, which only the host can tell. */
+function checkBackupTargets({ before, hosts }: Draft, report: Reporter): readonly Diagnostic[] {
+  const localDirectories = [
+    '/tmp',
+    '/var/tmp',
+    ...hosts.flatMap((host) => host.dataDirectory ?? []),
+  ];
+  const isLocal = (target: string) => {
+    if (target.startsWith('/')) {
+      return localDirectories.some((directory) => isInside(tidyDirectory(target), directory));
+    }
+    return getRemote(target) === null;
+  };
+  return (['rsync', 'rclone'] as const).flatMap((tool) => {
+    const target = before[tool];
+    if (typeof target !== 'string' || !isLocal(target)) return [];
+    return report('INV059', ['before', tool], {
+      what: `before.${tool} is ${target}, which is a directory on the server itself`,
+      why: 'The copies would be lost together with the server.',
+      remedy: `Write ${targetForms[tool]}, with a colon, or the absolute path of a mounted share.`,
+    });
+  });
 }
 
 function checkBackupEncryption({ before }: Draft, report: Reporter): readonly Diagnostic[] {

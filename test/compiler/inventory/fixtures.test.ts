@@ -8,7 +8,8 @@ import { formatDiagnostics } from '../../../compiler/diagnostics/format.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
 
 const directory = new URL('../../fixtures/invalid/', import.meta.url);
-const inventoryCodes = Object.keys(codes).filter((code) => code.startsWith('INV'));
+// Only `plan compile` reports INV062, and off-host.test.ts covers it.
+const inventoryCodes = Object.keys(codes).filter((code) => /^INV(?!062)/u.test(code));
 
 /** What else stands on the command line. */
 const lost: Readonly<Record<string, readonly string[]>> = {

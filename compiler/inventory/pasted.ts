@@ -1,0 +1,40 @@
+// Rewrites values that were pasted from elsewhere into the one spelling that the schema accepts.
+
+import { asRecord, isObject } from '../io/json.ts';
+import { tidyDirectory, tidyPath } from './path.ts';
+
+/** Changes the parsed JSON in place. Values of the wrong type are left for the schema to report. */
+export function tidyPastedValues(inventory: unknown): void {
+  const { hosts, swarm, systemd, api, recovery, before } = asRecord(inventory);
+  const { tools, snapshot } = asRecord(recovery);
+  for (const host of Array.isArray(hosts) ? hosts : [])
+    rewrite(host, ['dataDirectory'], tidyDirectory);
+  rewrite(tools, ['directory'], tidyDirectory);
+  rewrite(snapshot, ['path'], tidyPath);
+  rewrite(swarm, ['stackFile', 'dockerSocket'], tidyPath);
+  rewrite(systemd, ['configFile'], tidyPath);
+  rewrite(api, ['caCert', 'clientCert', 'clientKey'], tidyPath);
+  rewrite(before, ['files'], tidyPath);
+  rewrite(before, ['recipients'], tidyRecipient);
+  // Like every optional question of `plan init`, the one for a recipient can be answered with null.
+  if (isObject(before) && JSON.stringify(before.recipients) === '[null]') {
+    Object.assign(before, { recipients: [] });
+  }
+}
+
+/** age-keygen prints a label in front of the public key, and writes one into the key file. */
+function tidyRecipient(text: string): string {
+  return text.replace(/^(?:# )?public key: /iu, '');
+}
+
+/** Rewrites the strings, or lists of strings, under these keys. */
+function rewrite(parent: unknown, keys: readonly string[], tidy: (text: string) => string): void {
+  if (!isObject(parent)) return;
+  const tidyString = (value: unknown) => (typeof value === 'string' ? tidy(value) : value);
+  for (const key of keys.filter((each) => Object.hasOwn(parent, each))) {
+    const value = parent[key];
+    Object.assign(parent, {
+      [key]: Array.isArray(value) ? value.map(tidyString) : tidyString(value),
+    });
+  }
+}

@@ -1,0 +1,62 @@
+// Off-host targets that are not off the hosts, and values as people paste them.
+
+import { expect, test } from 'vitest';
+import { checkOffHostCopy } from '../../../compiler/inventory/off-host.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { unwrap } from '../../tools/unwrap.ts';
+
+function parse(settings: object, host: object = {}) {
+  const hosts = [1, 2, 3].map((n) => ({
+    id: `host-${n}`,
+    addresses: [`10.0.0.${n}`, `2001:db8::${n}`],
+    mode: 'server',
+    ...host,
+  }));
+  return parseInventory(JSON.stringify({ cluster: 'acme', hosts, ...settings }), 'i.json');
+}
+
+test.each<readonly [object, string]>([
+  [{}, 'note INV062'],
+  [{ rsync: 'backup@vault.example.com:acme/' }, ''],
+  [{ rsync: 'rsync://vault/acme' }, ''],
+  [{ rsync: 'backup@[2001:db8::9]:acme' }, ''],
+  [{ rsync: '/mnt/share/acme' }, ''],
+  [{ rclone: 's3:acme' }, ''],
+  [{ rsync: 'root@host-2:backups' }, 'note INV062'],
+  [{ rsync: 'root@[2001:DB8::2]:backups' }, 'note INV062'],
+  [{ rsync: 'localhost:backups' }, 'note INV062'],
+  [{ rsync: 'root@host-2:backups', rclone: 's3:acme' }, ''],
+  [{ rsync: 'backup@vault.example.com' }, 'warning INV059'],
+  [{ rsync: 'backup@vault/acme:1' }, 'warning INV059'],
+  [{ rsync: '~/backups' }, 'warning INV059'],
+  [{ rsync: '/data/pgedge/control-plane/copies/' }, 'warning INV059'],
+  [{ rclone: 's3/acme' }, 'warning INV059'],
+  [{ rclone: '/tmp' }, 'warning INV059'],
+])('the target %j gives "%s"', (before, want) => {
+  const parsed = unwrap(parse({ before }));
+  const found = [...parsed.diagnostics, ...checkOffHostCopy(parsed, 'i.json')]
+    .filter(({ code }) => code !== 'INV058')
+    .map(({ severity, code }) => `${severity} ${code}`);
+  expect(found.join()).toBe(want);
+});
+
+test.each(['/data/cp/', '/data//cp', '//data/./cp//', '/data/cp/.'])('%s is /data/cp', (path) => {
+  const pasted = parse({ recovery: { tools: { directory: path } } }, { dataDirectory: path });
+  const tidy = parse(
+    { recovery: { tools: { directory: '/data/cp' } } },
+    { dataDirectory: '/data/cp' },
+  );
+  expect(unwrap(pasted).inventory).toEqual(unwrap(tidy).inventory);
+});
+
+test.each(['/root/stack.yaml/', '/root/../stack.yaml', './stack.yaml', '~/stack.yaml'])(
+  'the file %s is not guessed at',
+  (stackFile) => {
+    expect(parse({ swarm: { stackFile } }).diagnostics).toMatchObject([{ code: 'INV010' }]);
+  },
+);
+
+test('null answers every optional question of plan init', () => {
+  const before = { rsync: null, rclone: null, recipients: [null] };
+  expect(unwrap(parse({ before })).inventory).toEqual(unwrap(parse({})).inventory);
+});
