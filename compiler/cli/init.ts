@@ -12,6 +12,7 @@ import { quoteShellWord } from '../text/shell-quote.ts';
 import { setHelp } from './help.ts';
 import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } from './output.ts';
 import { progressLine } from './progress.ts';
+import { openPrompter } from './prompter.ts';
 
 interface InitOptions extends OutputOptions {
   readonly example?: true;
@@ -24,6 +25,7 @@ interface InitOptions extends OutputOptions {
   readonly cluster?: string;
   readonly out: string;
   readonly check?: string;
+  readonly input: boolean;
 }
 
 /** A host that is up answers in milliseconds. */
@@ -42,6 +44,7 @@ export function initCommand(): Command {
     .option('--key <file>', 'key of the client certificate, for https')
     .option('--cluster <name>', 'name of the cluster (default: its ID, unless that is a UUID)')
     .option('--out <file>', 'write the inventory to this file (default: inventory.json)')
+    .option('--no-input', 'ask nothing, even on a terminal')
     .addOption(
       new Option(
         '--check <inventory>',
@@ -53,22 +56,22 @@ export function initCommand(): Command {
       'plan init --from http://host-1:3000 --from-stack stack.yaml':
         'combine the API with the stack file',
       'plan init --from https://host-1:3000 --cacert ca.crt --cert client.crt --key client.key':
-        'an API with certificates',
+        'query an API that requires certificates',
       'curl --fail http://host-1:3000/v1/hosts >hosts.json':
-        'on a host that reaches the API; then here:',
-      'plan init --from-hosts hosts.json': 'without a connection to the cluster',
-      'plan init --example': 'without a cluster',
+        'save the list of hosts, on a machine that can reach the API',
+      'plan init --from-hosts hosts.json': 'use that list instead of the API',
+      'plan init --example': 'write a template to fill in',
       'plan init --from http://host-1:3000 --check inventory.json':
         'check that the inventory is up to date',
     },
     exits: {
-      0: 'written; with --check, no differences',
-      1: 'problems found in what was read or written; with --check, differences',
+      0: 'written, or no differences with --check',
+      1: 'problems found, or differences with --check',
       2: 'could not run',
     },
     remark:
-      'It never overwrites a file. A value that it cannot detect becomes a placeholder that ' +
-      'begins with "??", and "plan compile" fails until you replace it.',
+      'It never overwrites a file. On a terminal, it asks for the values that it cannot detect.\n' +
+      'Otherwise they become placeholders that begin with "??", which "plan compile" rejects.',
   });
 }
 
@@ -111,9 +114,27 @@ async function run(options: InitOptions, command: Command): Promise<void> {
     }
     return;
   }
-  const found = await initInventory(request).finally(line.clear);
+  const canAsk =
+    options.input && process.stdin.isTTY && process.stderr.isTTY && isTextFormat(options);
+  const found = await initInventory(request, async (draft) => {
+    line.clear();
+    return canAsk ? interview(draft) : draft;
+  }).finally(line.clear);
   if ((await printReport(found, options)) && found.result !== null)
     print(formatSummary(found.result, example));
+}
+
+function isTextFormat({ json, format = 'text' }: OutputOptions): boolean {
+  return json === undefined && format === 'text';
+}
+
+async function interview(draft: string): Promise<string> {
+  const { answerQuestions } = await import('../init/interview.ts');
+  const prompter = openPrompter();
+  prompter.say(
+    'Enter accepts the value in brackets. Ctrl-D leaves the other questions in the file.',
+  );
+  return answerQuestions(draft, prompter).finally(prompter.close);
 }
 
 async function parseApiAccess(

@@ -13,7 +13,9 @@ export const exampleInventory = `{
   "orchestrator": "swarm",
   "swarm": {
     // The stack of the Control Plane: its containers are named STACK_HOST.1.ID.
-    "stack": "control-plane"
+    "stack": "control-plane",
+    // The absolute path of the stack file on the servers. Without it, backups export the running services.
+    "stackFile": null
   },
 
   // With certificates: "scheme": "https", and paths on every host as "caCert", "clientCert", "clientKey".
@@ -35,7 +37,15 @@ export const exampleInventory = `{
     },
     { "id": "host-2", "addresses": ["192.0.2.2"], "mode": "server" },
     { "id": "host-3", "addresses": ["192.0.2.3"], "mode": "server" }
-  ]
+  ],
+
+  "before": {
+    // Where backups are copied: "USER@HOST:DIRECTORY", or "rclone": "REMOTE:PATH". Without a copy
+    // elsewhere, losing every server loses everything.
+    "rsync": null,
+    // The public keys that encrypt the copies: age-keygen -o backup.key
+    "recipients": []
+  }
   // During an incident, name the lost hosts: plan compile inventory.json --lost host-2,host-3
 }
 `;

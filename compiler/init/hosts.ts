@@ -2,6 +2,7 @@
 
 import * as z from 'zod';
 import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
+import { tidyDirectory } from '../inventory/path.ts';
 import type { Facts, HostFacts } from './facts.ts';
 
 /** The fields of a host entry that the inventory needs. */
@@ -55,7 +56,7 @@ function readHostEntry(host: z.output<typeof hostEntry>): HostFacts {
     ...(addresses.length === 0 ? {} : { addresses }),
     ...(peerAddresses.length === 0 ? {} : { peerAddresses }),
     ...(etcd_mode === undefined ? {} : { mode: etcd_mode }),
-    ...(data_dir === undefined ? {} : { dataDirectory: data_dir }),
+    ...(data_dir === undefined ? {} : { dataDirectory: tidyDirectory(data_dir) }),
     ...(cohort?.member_id === undefined ? {} : { node: cohort.member_id }),
     remarks:
       state === undefined || state === 'healthy' ? [] : [`It was ${state} when this was written.`],

@@ -46,8 +46,14 @@ export interface Written {
   readonly questions: readonly Diagnostic[];
 }
 
-/** Writes an inventory, unless the file already exists. It is written even if it has problems. */
-export async function initInventory(request: InitRequest): Promise<Report<Written>> {
+/**
+ * Writes an inventory, even one with problems, unless the file already exists. `complete` may fill in
+ * placeholders first.
+ */
+export async function initInventory(
+  request: InitRequest,
+  complete = async (draft: string) => draft,
+): Promise<Report<Written>> {
   const { out } = request;
   if (exists(out)) return reportCannotRun([describeExistingFile(out)]);
   const around = findEnclosingBundle(out);
@@ -61,7 +67,10 @@ export async function initInventory(request: InitRequest): Promise<Report<Writte
     return { ...(isInvalidSource ? reportProblems(problems) : reportCannotRun(problems)), sources };
   }
   const inventory = facts.length === 0 ? null : buildInventory(facts, request);
-  const text = inventory === null ? exampleInventory : `${JSON.stringify(inventory, null, 2)}\n`;
+  const text =
+    inventory === null
+      ? exampleInventory
+      : await complete(`${JSON.stringify(inventory, null, 2)}\n`);
   const parsed = parseInventory(text, out);
   const questions = parsed.diagnostics.filter(({ code }) => code === 'INV061');
   const diagnostics = parsed.diagnostics.filter(({ code }) => code !== 'INV061');

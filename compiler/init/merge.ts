@@ -32,6 +32,9 @@ export function buildInventory(
     stack: createPlaceholder(
       'on a server host: docker ps --all (a Control Plane container is named STACK_HOST.1.ID)',
     ),
+    stackFile: createPlaceholder(
+      'the absolute path of the stack file on the servers (with null, backups export the running services instead)',
+    ),
     ...(dockerSocket === null ? {} : { dockerSocket }),
   };
   return {
@@ -42,8 +45,21 @@ export function buildInventory(
     ...(orchestrator === 'systemd' ? {} : { swarm }),
     api: { scheme, ...(scheme === 'https' ? certificates : {}) },
     hosts: hosts.map(({ all }) => buildHost(all, hint)),
+    before: backupQuestions,
   };
 }
+
+const backupQuestions = {
+  rsync: createPlaceholder(
+    'where the servers copy their backups over SSH, as USER@HOST:DIRECTORY outside the cluster (or null)',
+  ),
+  rclone: createPlaceholder('where they copy them with rclone, as REMOTE:PATH (or null)'),
+  recipients: [
+    createPlaceholder(
+      'the public key that encrypts those copies, from: age-keygen -o backup.key (or null)',
+    ),
+  ],
+};
 
 /** Tells the user where to find a setting. Paths have no default. */
 type Hint = (variable: string, fallback?: string | number) => string;
@@ -127,9 +143,8 @@ function buildHost(all: HostGroup['all'], hint: Hint): unknown {
             `on the host: docker ps --all (the name with _${key} in it, up to its first dot)`,
           ),
         }),
-    machineId: createPlaceholder(
-      'on the host: cat /etc/machine-id (or null without quotes: then only the addresses are checked)',
-    ),
+    // Optional, and not worth a login on every host.
+    machineId: null,
     ...(remarks.length === 0 ? {} : { notes: remarks.join(' ') }),
   };
 }

@@ -2,9 +2,13 @@
 
 import { createDiagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';
+import { tidyDirectory } from '../inventory/path.ts';
+import { createPlaceholder } from '../inventory/placeholder.ts';
 import { asRecord, omitUndefined } from '../io/json.ts';
 import type { Facts, HostFacts } from './facts.ts';
 import { parseYaml, stackFileAdvice } from './yaml.ts';
+
+const findSocket = "docker context inspect --format '{{.Endpoints.docker.Host}}' (without unix://)";
 
 type Values = Readonly<Record<string, unknown>>;
 
@@ -36,6 +40,7 @@ export function readStackFacts(text: string, source: string): Result<{ facts: Fa
     orchestrator: 'swarm',
     hosts: all.map(({ host }) => host),
     ...intersectFacts(all.map(({ cluster }) => cluster)),
+    ...mergeDockerSockets(all),
   };
   return { ok: true, facts };
 }
@@ -74,6 +79,25 @@ function intersectFacts(all: readonly ClusterFacts[]): ClusterFacts {
     all.every((each) => Reflect.get(each, key) === value),
   );
   return Object.fromEntries(agreed);
+}
+
+/** Other facts become a question if the services disagree. This one would silently get its default. */
+function mergeDockerSockets(services: readonly ReturnType<typeof readService>[]): ClusterFacts {
+  const keyBySocket = new Map(
+    services.flatMap(({ host, cluster: { dockerSocket } }) =>
+      dockerSocket === undefined ? [] : [[dockerSocket, host.serviceKey] as const],
+    ),
+  );
+  const [dockerSocket, ...others] = keyBySocket.keys();
+  if (others.length === 0) return omitUndefined({ dockerSocket });
+  const claims = [...keyBySocket].map(
+    ([socket, key]) => `${key} mounts ${socket.startsWith('/') ? socket : 'a variable'}`,
+  );
+  return {
+    dockerSocket: createPlaceholder(
+      `${claims.join(', ')}: give one path that works on every host, and add a symlink where needed`,
+    ),
+  };
 }
 
 type ClusterFacts = Pick<Facts, 'scheme' | 'caCert' | 'clientCert' | 'clientKey' | 'dockerSocket'>;
@@ -118,7 +142,7 @@ function readService(
       caCert: path('PGEDGE_HTTP__CA_CERT'),
       clientCert: path('PGEDGE_HTTP__CLIENT_CERT'),
       clientKey: path('PGEDGE_HTTP__CLIENT_KEY'),
-      dockerSocket: resolveHostPath('/var/run/docker.sock', mounts),
+      dockerSocket: readDockerSocket(service, mounts),
     }),
   };
 }
@@ -159,16 +183,27 @@ function readBindMounts(given: unknown): readonly Mount[] {
     const { source, target } = asRecord(volume);
     const [from = '', to = ''] =
       typeof volume === 'string' ? volume.split(':') : [readScalar(source), readScalar(target)];
-    return from.startsWith('/') && to.startsWith('/') ? [{ source: from, target: to }] : [];
+    return from.startsWith('/') && to.startsWith('/')
+      ? [{ source: tidyDirectory(from), target: tidyDirectory(to) }]
+      : [];
   });
 }
 
 /** The path on the host of a path in the container. */
-function resolveHostPath(path: string | undefined, mounts: readonly Mount[]): string | undefined {
+function resolveHostPath(given: string | undefined, mounts: readonly Mount[]): string | undefined {
+  const path = given && tidyDirectory(given);
   const inside = ({ target }: Mount) => path === target || path?.startsWith(`${target}/`);
   const [mount] = mounts.filter(inside).sort((a, b) => b.target.length - a.target.length);
   if (path === undefined || mount === undefined || isInterpolated(mount.source)) return undefined;
   return mount.source + path.slice(mount.target.length);
+}
+
+/** Returns undefined if the service mounts no socket, so that the default applies. */
+function readDockerSocket({ volumes = [] }: Values, mounts: readonly Mount[]): string | undefined {
+  const socket =
+    resolveHostPath('/var/run/docker.sock', mounts) ?? resolveHostPath('/run/docker.sock', mounts);
+  if (socket !== undefined || !JSON.stringify(volumes).includes('docker.sock')) return socket;
+  return createPlaceholder(`on a host: ${findSocket}`);
 }
 
 /** The Swarm node that a service is bound to. */

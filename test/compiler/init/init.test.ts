@@ -128,11 +128,10 @@ const read = (file: string): string => readFileSync(join(place, file), 'utf8');
 
 /** The text with an answer for each question, as a person would give it. */
 function answered(text: string): string {
-  const ids = ['a', 'b', 'c'].map((digit) => digit.repeat(32));
   return text
     .replace(/"stack": "\?\?.*"/u, '"stack": "control-plane"')
-    .replace(/"\?\? on the host: cat \/etc\/machine-id.*"/gu, () => `"${ids.shift()}"`)
-    .replace(/\?\? on the host: docker inspect .*; default (\d+)\)/gu, '$1');
+    .replace(/\?\? on the host: docker inspect .*; default (\d+)\)/gu, '$1')
+    .replace(/"\?\? .*null.*"/gu, 'null');
 }
 
 describe('from an API', () => {
@@ -150,7 +149,7 @@ describe('from an API', () => {
     expect(ran).toMatchObject({ status: 0, stderr: '' });
     expect(asked.sort()).toEqual(['GET /v1/cluster', 'GET /v1/hosts', 'GET /v1/version']);
     expect(ran.stdout).toMatch(
-      /^from api\/inventory\.json: written, 3 hosts, 13 open questions\nfrom api\/inventory\.schema\.json: written, for editors\n/u,
+      /^from api\/inventory\.json: written, 3 hosts, 14 open questions\nfrom api\/inventory\.schema\.json: written, for editors\n/u,
     );
     expect(ran.stdout).toMatch(
       /\n {2}from api\/inventory\.json:6:14: swarm\.stack: on a server host: docker ps --all/u,
@@ -166,7 +165,7 @@ describe('from an API', () => {
     const compiled = plan(['compile', 'from api/inventory.json', '--no-lint']);
     expect(compiled.status).toBe(1);
     expect(compiled.stderr).toMatch(
-      /inventory\.json:\d+:20: error\[INV061\]: hosts\[1\]\.machineId is not answered yet\n(.*\n){3} {2}fix: Answer it: on the host: cat \/etc\/machine-id/u,
+      /inventory\.json:\d+:14: error\[INV061\]: before\.rsync is not answered yet\n(.*\n){3} {2}fix: Answer it: where the servers copy/u,
     );
 
     const text = answered(read('from api/inventory.json'));
@@ -176,12 +175,11 @@ describe('from an API', () => {
       cluster: 'lab',
       notes,
       swarm: { stack: 'control-plane' },
-      hosts: ['a', 'b', 'c'].map((digit, index) => ({
+      hosts: [0, 1, 2].map((index) => ({
         id: `host-${index + 1}`,
         addresses: [`10.0.0.${index + 1}`],
         mode: 'server',
         dataDirectory: '/data/cp',
-        machineId: digit.repeat(32),
         ...(index === 2 ? { notes: 'It was unreachable when this was written.' } : {}),
       })),
     };
@@ -378,7 +376,7 @@ describe('from files', () => {
     expect(ran.status).toBe(0);
     const { result } = JSON.parse(ran.stdout);
     expect(result).toMatchObject({ file: 'both.json', hosts: 3 });
-    expect(result.questions).toHaveLength(4);
+    expect(result.questions).toHaveLength(5);
     const parsed = parseInventory(answered(read('both.json')), 'both.json');
     expect(parsed.diagnostics).toEqual([]);
   });

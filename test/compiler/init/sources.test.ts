@@ -30,6 +30,9 @@ function stack(text: string, source = 'stack.yaml'): Facts {
   return unwrap(readStackFacts(text, source)).facts;
 }
 
+const swarmQuestions = ['swarm.stack', 'swarm.stackFile'];
+const backupQuestions = ['before.rsync', 'before.rclone', 'before.recipients[0]'];
+
 const given = { cluster: 'acme', writtenBy: 'plan init 0' };
 
 /** The inventory of these facts, and its open questions as `field: how to answer`. */
@@ -54,12 +57,9 @@ describe('GET /v1/hosts', () => {
       'hosts[0].mode: Answer it: on the host: ls -d /data/cp/etcd/member (server if it exists, otherwise client)',
     );
     expect(questions).toContain(
-      'hosts[1].machineId: Answer it: on the host: cat /etc/machine-id (or null without quotes: then only the addresses are checked)',
-    );
-    expect(questions).toContain(
       'hosts[1].ports.etcdPeer: Answer it: on the host: docker inspect CONTAINER (PGEDGE_ETCD_SERVER__PEER_PORT in Env, or etcd_server.peer_port in its config file; default 2380)',
     );
-    expect(questions.filter((each) => each.startsWith('swarm.stack'))).toEqual([
+    expect(questions.filter((each) => each.startsWith('swarm.stack:'))).toEqual([
       expect.stringContaining('docker ps --all'),
     ]);
     // A Swarm without a leader refuses these.
@@ -74,9 +74,9 @@ describe('GET /v1/hosts', () => {
         expect(['server', 'client']).toContain(host.mode);
         expect(host.addresses[0]).toMatch(/^10\./u);
       }
-      // What the API does not know: stack, scheme, machine ids and ports. A client host has no etcd.
-      const open = value.hosts.map(({ mode }: { mode: string }) => (mode === 'server' ? 4 : 2));
-      expect(questions).toHaveLength(2 + open.reduce((a: number, b: number) => a + b));
+      // What the API does not know: stack, scheme, backups and ports. A client host has no etcd.
+      const open = value.hosts.map(({ mode }: { mode: string }) => (mode === 'server' ? 3 : 1));
+      expect(questions).toHaveLength(6 + open.reduce((a: number, b: number) => a + b));
     },
   );
 
@@ -208,8 +208,8 @@ describe('a stack file', () => {
       ],
     });
     expect(questions.map((each) => each.split(':')[0])).toEqual([
-      'swarm.stack',
-      'hosts[0].machineId',
+      ...swarmQuestions,
+      ...backupQuestions,
     ]);
   });
 
@@ -249,9 +249,10 @@ describe('a stack file', () => {
     const { questions } = merged(stack(stackText().replace('command: run', line)));
     const open = questions.map((each) => each.split(':')[0]);
     expect(open).toEqual([
-      ...['swarm.stack', 'api.scheme', 'hosts[0].addresses[0]', 'hosts[0].mode'],
+      ...swarmQuestions,
+      ...['api.scheme', 'hosts[0].addresses[0]', 'hosts[0].mode'],
       ...['hosts[0].ports.api', 'hosts[0].ports.etcdClient', 'hosts[0].ports.etcdPeer'],
-      'hosts[0].machineId',
+      ...backupQuestions,
     ]);
   });
 
@@ -350,6 +351,35 @@ services:
   });
 });
 
+describe('paths as they were typed', () => {
+  const withVolumes = (...volumes: readonly (readonly string[])[]) => {
+    const services = volumes.map((list, index) => [
+      `h-${index}`,
+      { environment: [`PGEDGE_HOST_ID=h-${index}`, 'PGEDGE_DATA_DIR=/data//cp/'], volumes: list },
+    ]);
+    return merged(stack(JSON.stringify({ services: Object.fromEntries(services) }))).value;
+  };
+
+  test('the API and the stack file agree despite extra slashes', () => {
+    const { value } = merged(hosts({ hosts: [{ id: 'h-0', data_dir: '/srv/cp/' }] }));
+    expect(value.hosts[0].dataDirectory).toBe('/srv/cp');
+    expect(withVolumes(['/srv/:/data/']).hosts[0].dataDirectory).toBe('/srv/cp');
+  });
+
+  test.each([
+    ['agree', ['/run/a.sock', '/run//a.sock'], /^\/run\/a\.sock$/u],
+    [
+      'differ',
+      ['/run/a.sock', '/run/b.sock'],
+      /^\?\? h-0 mounts \/run\/a\.sock, h-1 mounts \/run\/b/u,
+    ],
+    ['use a variable', ['$SOCKET', '$SOCKET'], /^\?\? on a host: docker context/u],
+  ])('the Docker sockets %s', (_, sockets, want) => {
+    const { swarm } = withVolumes(...sockets.map((socket) => [`${socket}:/var/run/docker.sock`]));
+    expect(swarm.dockerSocket).toMatch(want);
+  });
+});
+
 describe('several sources', () => {
   const both = () =>
     [
@@ -363,8 +393,8 @@ describe('several sources', () => {
     expect(value.api).toEqual({ scheme: 'http' });
     expect(value.notes).not.toContain('default');
     expect(questions.map((each) => each.split(':')[0])).toEqual([
-      'swarm.stack',
-      'hosts[0].machineId',
+      ...swarmQuestions,
+      ...backupQuestions,
     ]);
   });
 

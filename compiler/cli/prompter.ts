@@ -1,0 +1,23 @@
+// Reads answers from the terminal. Prompts go to standard error, like the progress line.
+
+import { createInterface } from 'node:readline';
+import type { Prompter } from '../init/interview.ts';
+import { escapeInvisible } from '../text/characters.ts';
+
+/** The caller must close it. */
+export function openPrompter(): Prompter & { readonly close: () => void } {
+  // The terminal does the line editing, and turns Ctrl-C into a signal as it does elsewhere.
+  const input = createInterface({ input: process.stdin, terminal: false });
+  const lines = input[Symbol.asyncIterator]();
+  return {
+    async ask(prompt) {
+      process.stderr.write(prompt);
+      const { done, value } = await lines.next();
+      return done ? null : value;
+    },
+    say(text) {
+      process.stderr.write(`${text.split('\n').map(escapeInvisible).join('\n')}\n`);
+    },
+    close: () => input.close(),
+  };
+}

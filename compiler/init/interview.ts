@@ -1,0 +1,96 @@
+// Asks the user for the values that `plan init` could not detect.
+
+import { applyEdits, modify } from 'jsonc-parser';
+import type { Diagnostic } from '../diagnostics/diagnostic.ts';
+import { parseInventory } from '../inventory/parse.ts';
+import { getPlaceholderHint } from '../inventory/placeholder.ts';
+import { inventorySchema } from '../inventory/schema.ts';
+import { asRecord } from '../io/json.ts';
+
+export interface Prompter {
+  /** Returns the answer, or null at the end of input. */
+  readonly ask: (prompt: string) => Promise<string | null>;
+  readonly say: (line: string) => void;
+}
+
+type Path = readonly (string | number)[];
+
+interface Question {
+  readonly path: Path;
+  readonly hint: string;
+  /** Whether the answer becomes the only item of a list. */
+  readonly isList: boolean;
+}
+
+/** Returns the inventory with the answers filled in. A question that is skipped stays open. */
+export async function answerQuestions(draft: string, prompter: Prompter): Promise<string> {
+  let text = draft;
+  for (const question of listQuestions(JSON.parse(draft))) {
+    const answered = await askUntilValid(text, question, prompter);
+    if (answered === null) break;
+    text = answered;
+  }
+  return text;
+}
+
+function listQuestions(value: unknown, path: Path = []): readonly Question[] {
+  const isList = Array.isArray(value);
+  const hint = getPlaceholderHint(isList ? value[0] : value);
+  if (hint !== null) return [{ path, hint, isList }];
+  const children = isList ? [...value.entries()] : Object.entries(asRecord(value));
+  return children.flatMap(([key, child]) => listQuestions(child, [...path, key]));
+}
+
+async function askUntilValid(
+  text: string,
+  question: Question,
+  { ask, say }: Prompter,
+): Promise<string | null> {
+  const fallback = findDefault(question.path);
+  const known = new Set(listProblems(text).map(({ what }) => what));
+  say(`\n${describeSubject(text, question.path)}: ${question.hint}`);
+  for (;;) {
+    const answer = (await ask(`[${describeDefault(fallback)}] `))?.trim();
+    if (answer === undefined) return null;
+    const value = answer === '' ? fallback : parseAnswer(answer, question);
+    if (value === undefined) return text;
+    const formattingOptions = { insertSpaces: true, tabSize: 2 };
+    const edited = applyEdits(text, modify(text, [...question.path], value, { formattingOptions }));
+    const [problem] = listProblems(edited).filter(({ what }) => !known.has(what));
+    if (problem === undefined) return edited;
+    say(`${problem.what}. ${problem.remedy}`);
+  }
+}
+
+function parseAnswer(answer: string, { path, isList }: Question): unknown {
+  if (answer === 'null') return isList ? [] : null;
+  if (path.includes('ports') && /^\d+$/u.test(answer)) return Number(answer);
+  return isList ? [answer] : answer;
+}
+
+function listProblems(text: string): readonly Diagnostic[] {
+  const { diagnostics } = parseInventory(text, 'inventory');
+  return diagnostics.filter(({ code, severity }) => code !== 'INV061' && severity !== 'note');
+}
+
+/** Such as `swarm.stack`, or `ports.api of host-2`. */
+function describeSubject(text: string, path: Path): string {
+  const [section, index, ...rest] = path;
+  if (section !== 'hosts') return path.join('.');
+  const { id } = JSON.parse(text).hosts[Number(index)];
+  return `${rest.join('.')} of ${getPlaceholderHint(id) === null ? id : `hosts[${index}]`}`;
+}
+
+/** Returns undefined for a required key. */
+function findDefault(path: Path): unknown {
+  let schema = asRecord(inventorySchema());
+  for (const key of path) {
+    schema = asRecord(typeof key === 'number' ? schema.items : asRecord(schema.properties)[key]);
+  }
+  return schema.default;
+}
+
+function describeDefault(value: unknown): string {
+  if (value === undefined) return 'answer later';
+  return value === null || Array.isArray(value) ? 'none' : String(value);
+}
