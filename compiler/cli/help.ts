@@ -34,7 +34,7 @@ export function getHelp(command: Command): Required<Help> {
 export function formatExitStatuses({ exits }: Required<Help>): string {
   return `${Object.entries(exits)
     .map(([status, words]) => `${status} ${words}`)
-    .join(', ')}.`;
+    .join('; ')}.`;
 }
 
 /** Commander strips the style when colour is disabled. */
@@ -49,7 +49,8 @@ function afterOptions(help: Required<Help>): string {
     bold(examples.length === 1 ? 'Example:' : 'Examples:'),
     ...examples.flatMap(([line, words]) => [`  ${line}`, `      ${words}`]),
     '',
-    `${bold('Exit status:')} ${formatExitStatuses(help)}`,
-    ...(help.remark === '' ? [] : [help.remark]),
+    bold('Exit status:'),
+    ...Object.entries(help.exits).map(([status, meaning]) => `  ${status}  ${meaning}`),
+    ...(help.remark === '' ? [] : ['', help.remark]),
   ].join('\n');
 }

@@ -1,6 +1,8 @@
 // The commands of `plan`. To add one, write a file for it and add it to the list.
 
+import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
+import { packageRoot } from '../package/root.ts';
 import { getVersion } from '../package/version.ts';
 import { chooseCommand } from './choose.ts';
 import { compileCommand } from './compile.ts';
@@ -52,11 +54,13 @@ export function createProgram(): Command {
   plan.hook('preAction', (_, command) => {
     if (command.args.includes('')) exitWithUsage(command, 'an argument is empty');
   });
+  // Not a remark, because the man page must not depend on where plan is installed.
+  const manual = fileURLToPath(new URL('templates/manual/README.md', packageRoot));
   return setHelp(plan, {
     examples: {
       'plan init --from http://host-1:3000': 'write inventory.json from a running cluster',
       'plan compile inventory.json': 'write the bundle of scripts',
       'plan compile --help': 'show the options of a command',
     },
-  });
+  }).addHelpText('after', `\n${bold('Manual:')} ${manual}`);
 }
