@@ -39,6 +39,6 @@ export function swarmAddress(host: Host): string {
 }
 
 /** Uniquely names the plan's directory on a host, and prefixes its cluster token. */
-export function runName({ name, inventory }: Pick<Plan, 'name' | 'inventory'>): string {
-  return `${name}-${inventory.slice(0, 12)}`;
+export function runName({ name, runDigest }: Pick<Plan, 'name' | 'runDigest'>): string {
+  return `${name}-${runDigest.slice(0, 12)}`;
 }

@@ -3,8 +3,9 @@
 import type { Quorum, RecoveryChoice } from '../cluster/quorum.ts';
 import type { Inventory } from '../inventory/schema.ts';
 import { getVersion } from '../package/version.ts';
-import { digestJson, withDigest } from './digest.ts';
+import { withDigest } from './digest.ts';
 import { planFormat } from './format.ts';
+import { digestInventory, digestRun } from './identity.ts';
 import type { Plan } from './ir.ts';
 import { planScripts } from './scripts.ts';
 
@@ -27,7 +28,8 @@ export function buildPlan(inventory: Inventory, quorum: Quorum, choice: Recovery
     digest: '',
     compiler: getVersion(),
     name: `${inventory.cluster}-${chosen.id}`,
-    inventory: inventoryDigest(inventory),
+    inventory: digestInventory(inventory),
+    runDigest: digestRun(inventory),
     cluster: {
       name: inventory.cluster,
       notes: inventory.notes,
@@ -44,15 +46,4 @@ export function buildPlan(inventory: Inventory, quorum: Quorum, choice: Recovery
     quorum: { verdict, servers, lost, threshold, words },
     scripts: planScripts(inventory, chosen),
   });
-}
-
-/**
- * Scripts recognize a recovery in progress by this digest. Notes and backup settings are left out, because they may
- * change meanwhile. The format is included, because scripts of another format must not resume the recovery.
- */
-function inventoryDigest(inventory: Inventory): string {
-  const { because: _, ...recovery } = inventory.recovery;
-  const { before: __, ...rest } = inventory;
-  const hosts = inventory.hosts.map((host) => ({ ...host, notes: null }));
-  return digestJson({ ...rest, format: planFormat, notes: null, hosts, recovery });
 }

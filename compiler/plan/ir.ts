@@ -132,6 +132,8 @@ export const planObject = z.strictObject({
    * not part of it.
    */
   inventory: sha256,
+  /** Names the directories of this plan's recoveries on the hosts. */
+  runDigest: sha256,
   cluster: clusterObject,
   recovery: planRecovery,
   quorum: planQuorum,

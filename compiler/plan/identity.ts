@@ -1,0 +1,27 @@
+// The two digests of an inventory. Both are kept outside plan, in reports and on hosts, so an unchanged
+// inventory must keep them in every release: leave a new setting out unless it is set.
+
+import type { Inventory } from '../inventory/schema.ts';
+import { digestJson } from './digest.ts';
+
+/** Identifies the inventory in plans and triage reports. Swarm was once the only orchestrator. */
+export function digestInventory(inventory: Inventory): string {
+  const { orchestrator, systemd, ...settings } = omitChangeable(inventory);
+  const added = orchestrator === 'swarm' ? {} : { orchestrator, systemd };
+  return digestJson({ ...settings, ...added, format: 'plan/4' });
+}
+
+/**
+ * Scripts recognize a recovery in progress by this digest. Raise the format here only if they can no
+ * longer continue what the scripts of that format have begun.
+ */
+export function digestRun(inventory: Inventory): string {
+  return digestJson({ ...omitChangeable(inventory), format: 'plan/5' });
+}
+
+/** Notes and backup settings may change during a recovery. */
+function omitChangeable({ before: _, ...inventory }: Inventory) {
+  const { because: __, ...recovery } = inventory.recovery;
+  const hosts = inventory.hosts.map((host) => ({ ...host, notes: null }));
+  return { ...inventory, notes: null, hosts, recovery };
+}
