@@ -12,6 +12,10 @@ require_config_as_planned() {
   require_setting "${file}" host_id "${HOST}" "${HOSTNAME%%.*}"
   require_setting "${file}" http.port "${API_URL##*:}" 3000
   require_setting "${file}" etcd_mode "${mode}" server
+  if [[ "${mode}" == 'server' ]]; then
+    require_setting "${file}" etcd_server.client_port "${CLIENT_URL##*:}" 2379
+    require_setting "${file}" etcd_server.peer_port "${PEER_URL##*:}" 2380
+  fi
 }
 
 require_setting() {
