@@ -90,6 +90,17 @@ END
   fi
 }
 
+# Exits with the reason for which this host's unit last ended, if it has failed.
+require_no_service_error() {
+  local result exit_status
+  result=$(get_unit_property Result) || return 0
+  if [[ "${result}" != 'success' ]]; then
+    exit_status=$(get_unit_property ExecMainStatus)
+    die 75 "${SERVICE} does not start: ${result}, status ${exit_status}" \
+      "correct the cause (journalctl -e -u ${SERVICE} shows it), then run this script again"
+  fi
+}
+
 stop_service_for_rollback() { stop_service; }
 
 # systemd cannot stop a service on another host, so a silent survivor is never this recovery's doing.
