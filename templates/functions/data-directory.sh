@@ -112,15 +112,12 @@ set_owner() {
   local directory="$1"
   local original
   original=$(get_original_data_dir)
+  # Change: {chown,chmod,chcon} ... ${directory}
   if [[ "${OWNER}" != 'reference' ]]; then
-    # Change: chown -R ... ${directory}
     run chown -R "${OWNER}" -- "${directory}"
   elif [[ -e "${original}" ]]; then
     run chown -R --reference="${original}" -- "${directory}"
-    # Change: chmod ... ${directory}
     run chmod --reference="${original}" -- "${directory}"
-    # When: SELinux is enabled
-    # Change: chcon -R ... ${directory}
     if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
   fi
 }
