@@ -2,6 +2,7 @@
 // What earlier releases wrote, opened by this program. fixtures/releases/COMMIT holds what the program of that
 // commit made: `before-the-incident` and, with `--lost host-2,host-3`, `lost` of the inventory
 // generated/before-the-incident; and what the scripts for `three-servers-two-lost` left in the fake world.
+// ddcce66 also has that bundle, whose scripts test/hazards/released-state.bats runs.
 
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -12,6 +13,7 @@ import { brotliDecompressSync } from 'node:zlib';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import type { Checks } from '../../compiler/check/check.ts';
 import { createProgram } from '../../compiler/cli/program.ts';
+import { codes } from '../../compiler/diagnostics/codes.ts';
 import { packBundle } from '../../compiler/pack/pack.ts';
 import { verifyBundle } from '../../compiler/pack/verify.ts';
 import { chooseFromEvidence } from '../../compiler/pipeline/choose.ts';
@@ -158,8 +160,8 @@ describe.each(releases)('of %s', (commit) => {
       const request = { lost, strict: false, destination };
       const checked = await compileFile(bundle('lost/inventory.json'), request, checks);
       // A release whose bundles are the same byte for byte is no other one.
-      const codes = checked.exit === 0 ? [] : ['BUN020'];
-      expect(checked.diagnostics.map(({ code }) => code)).toEqual(codes);
+      const errors = checked.diagnostics.filter(({ severity }) => severity === 'error');
+      expect(errors.map(({ code }) => code)).toEqual(checked.exit === 0 ? [] : ['BUN020']);
     }
   });
 
@@ -194,7 +196,7 @@ describe.each(releases)('of %s', (commit) => {
   });
 });
 
-describe.each(['53a20cd', '2a02352'])('reviewing a bundle of %s', (commit) => {
+describe.each(['53a20cd', '2a02352', 'ddcce66'])('reviewing a bundle of %s', (commit) => {
   const original = join(place, commit, 'lost');
   const digests = join(fixtures, commit, 'digests.txt');
   const script = '02-restore-on-host-1.sh';
@@ -243,20 +245,58 @@ describe.each(['53a20cd', '2a02352'])('reviewing a bundle of %s', (commit) => {
   });
 });
 
-test('plan record reads the logs of 2a02352, and leaves backups out of the incident', () => {
-  const archive = join(fixtures, '2a02352/hosts.tar.gz');
-  const entries = ['healthy/host-1', 'finished/host-1', 'finished/host-2'].flatMap(
-    (host) =>
-      readRecord(
-        execFileSync('tar', ['-xzOf', archive, `${host}/plan-recovery/log`], { encoding: 'utf8' }),
-        host,
-      ).entries,
-  );
-  const timeline = buildTimeline(entries);
-  expect(timeline.runs.map(({ status }) => status)).toEqual(Array(8).fill(0));
-  const text = formatTimeline(timeline);
-  expect(text).toContain(`- From ${timeline.runs[2]?.began} `);
-  expect(text).toContain('- Not shown: 2 runs');
+test.each(['2a02352', 'ddcce66'])(
+  'plan record reads the logs of %s, and leaves backups out of the incident',
+  (commit) => {
+    const archive = join(fixtures, commit, 'hosts.tar.gz');
+    const entries = ['healthy/host-1', 'finished/host-1', 'finished/host-2'].flatMap(
+      (host) =>
+        readRecord(
+          execFileSync('tar', ['-xzOf', archive, `${host}/plan-recovery/log`], {
+            encoding: 'utf8',
+          }),
+          host,
+        ).entries,
+    );
+    const timeline = buildTimeline(entries);
+    expect(timeline.runs.map(({ status }) => status)).toEqual(Array(8).fill(0));
+    const text = formatTimeline(timeline);
+    expect(text).toContain(`- From ${timeline.runs[2]?.began} `);
+    expect(text).toContain('- Not shown: 2 runs');
+  },
+);
+
+test('an unchanged inventory keeps the digests that reports and hosts carry', () => {
+  const readPlan = (folder: string) => JSON.parse(readFileSync(join(folder, 'plan.json'), 'utf8'));
+  expect(readPlan(newest)).toMatchObject({
+    inventory: readPlan(join(place, '2a02352/lost')).inventory,
+    runDigest: readPlan(join(place, 'ddcce66/lost')).inventory,
+  });
+});
+
+test('advice that was added after 2a02352 does not fail --strict', async () => {
+  const released = [
+    'INV023',
+    'INV028',
+    'INV034',
+    'INV043',
+    'CHK010',
+    'TOOL008',
+    'EVD003',
+    'RCD002',
+  ];
+  // Not advice: with such a target, no copy ever left the host.
+  const corrected = ['INV059'];
+  const warnings = Object.entries(codes).filter(([, { severity }]) => severity === 'warning');
+  expect(warnings.map(([code]) => code).sort()).toEqual([...released, ...corrected].sort());
+
+  const request = {
+    lost: [],
+    strict: true,
+    destination: { directory: join(place, 'strict'), compareOnly: false },
+  };
+  const compiled = await compileFile(join(place, '2a02352/lost/inventory.json'), request, checks);
+  expect(compiled).toMatchObject({ exit: 0, diagnostics: [{ code: 'INV062', severity: 'note' }] });
 });
 
 // In 7763b7b there was neither evidence nor a record, and no archive.

@@ -1,11 +1,11 @@
 #!/usr/bin/env bats
-# The current scripts on a host whose plan-recovery/ was written by the scripts of 2a02352 in the fake world.
+# The current scripts on a host whose plan-recovery/ was written by the scripts of an earlier release.
 load ../scripts/case
 
 unpack_state() {
-  local stage="$1"
+  local stage="$1" release="${2:-2a02352}"
   build_world "${three}"
-  tar -xzf "${BATS_TEST_DIRNAME}/../fixtures/releases/2a02352/hosts.tar.gz" -C "$(here)" \
+  tar -xzf "${BATS_TEST_DIRNAME}/../fixtures/releases/${release}/hosts.tar.gz" -C "$(here)" \
     --strip-components=2 "${stage}/host-1"
 }
 
@@ -29,4 +29,64 @@ unpack_state() {
   unpack_state healthy
   run_function "${three}/before/rehearse-on-host-1.sh" list_backups
   assert_line --regexp $'^4321\t[0-9]+\t.*/snapshots/20261225T090239Z.db$'
+}
+
+# ---- ddcce66: its own scripts run first, so that the Swarm, the checkpoint and the certificates are theirs too.
+
+released='ddcce66/three-servers-two-lost'
+
+setup_file() {
+  mkdir "${GENERATED}/ddcce66"
+  node -e 'process.stdin.pipe(zlib.createBrotliDecompress()).pipe(process.stdout)' \
+    <"${BATS_TEST_DIRNAME}/../fixtures/releases/ddcce66/bundles.tar.br" | tar -x -C "${GENERATED}/ddcce66" "${three}"
+}
+
+@test "ddcce66 stopped after phase 1, 2 or 3: the current scripts continue the same recovery" {
+  local script
+  for script in "${prepare}" "${restore}" "${rewrite}"; do
+    world_after "ddcce66/${script}"
+    bundle="${three}"
+    recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
+    assert [ ! -e "$(run_dir host-1 2)" ]
+  done
+}
+
+@test "ddcce66 brought one server back: the current scripts finish the recovery" {
+  world_after "ddcce66/${reattach}"
+  bundle="${three}"
+  recovered host-3 'Next: 07-verify-on-host-1.sh'
+  recovered host-1 'The recovery is finished'
+  assert_voters host-1 host-2 host-3
+}
+
+@test "ddcce66 stopped after phase 2: the current scripts roll it back" {
+  build_world "${released}"
+  save_data_tree host-1
+  applied "ddcce66/${prepare}" "${fenced[@]}"
+  applied "ddcce66/${restore}"
+  applied "${undo}"
+  assert_same_data_tree host-1
+}
+
+@test "ddcce66 took a backup: it restores the cluster on a new machine" {
+  WORLD_INTACT=yes build_world "${released}"
+  applied "${released}/before/snapshot-on-host-1.sh"
+  cp -- "$(here plan-recovery/snapshots)"/*.tar "${BATS_TEST_TMPDIR}/backup.tar"
+  lose_hosts host-2 host-3
+  replace_machine host-1
+  cp -- "${BATS_TEST_TMPDIR}/backup.tar" "${WORLD}/disk/host-1/root/"
+  bundle="${three}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/backup.tar
+}
+
+@test "ddcce66 left a backup/1 archive: it is listed with its revision" {
+  unpack_state healthy ddcce66
+  run_function "${three}/before/rehearse-on-host-1.sh" list_backups
+  assert_line --regexp $'^4321\t[0-9]+\t.*/snapshots/acme-host-1-20261226T044948Z-1.tar$'
+}
+
+@test "ddcce66 left an unfinished recovery with another inventory: it is named, and nothing changes" {
+  unpack_state interrupted ddcce66
+  mv -- "$(run_dir host-1)" "$(here plan-recovery/acme-host-1-0123456789ab-1)"
+  refused 78 'acme-host-1-0123456789ab-1 belongs to an unfinished recovery' "${prepare}"
 }
