@@ -1,3 +1,51 @@
+# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
+# stopped member with intact data. `voters` is the member list that the server reports, or null.
+get_quorum_rule() {
+  cat <<'JQ'
+def quorum_size: length / 2 | floor + 1;
+def ids_in(states): map(select(.state | IN(states)).id);
+
+# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+# Counts the voters that can run, in the list that comes closest to a majority.
+def count_voters:
+  ids_in("running", "startable") as $can_run
+  | reported_voter_lists
+  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+    | .missing = .required - (.available | length))
+  | min_by(.missing);
+
+# `hosts` are the servers that the verdict is due to.
+def assess_quorum:
+  count_voters as $count
+  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+    else {verdict: "lost", hosts: $count.available} end
+  | . + ($count | {required, missing,
+      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+JQ
+}
+
+# Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
+assess_survey() {
+  local rule host result
+  rule=$(get_quorum_rule)
+  result=$(
+    for host in "${SERVERS[@]}"; do
+      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
+    done | jq -Rnr "${rule}"'
+      [inputs | split(" ") as [$id, $state, $voters]
+        | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+      | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"'
+  )
+  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
+}
+
 # Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
 require_quorum_lost() {
   local service_state stop_command fix
@@ -64,48 +112,26 @@ require_no_leader() {
     sleep 2 # a server may be starting or stopping right now
     survey_servers "$@"
   fi
-  for host in "$@"; do
-    if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
-    if has_marker id; then
-      die 78 "${host} has a leader: continuing would cause split brain" \
-        "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
-    fi
+  assess_survey
+  host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+    die 78 "${host} has a leader: continuing would cause split brain" \
+      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
+  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
     die 78 "${host} has a leader: quorum is not lost" \
       "start the hosts that are down. If ${host} was recovered, run the recover.sh of its bundle here"
-  done
-  for host in "$@"; do
-    if [[ "${STATE_OF["${host}"]}" == 'unknown' ]]; then
-      die 75 "${host} accepts connections but does not answer, so it may have a leader" \
-        "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
-    fi
-  done
+  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
+    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+  fi
 }
 
-# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+# Exits unless too few of the surveyed servers can run to elect a leader.
 require_no_majority() {
   local fix="$1"
-  local voters
-  local -a lists=()
-  for voters in "${VOTERS_OF[@]}"; do
-    if [[ -n "${voters}" ]]; then lists+=("${voters}"); fi
-  done
-  for voters in "${lists[@]:-${SERVERS[*]}}"; do require_minority_of "${voters}" "${fix}"; done
-}
-
-# Counts the voters in a list that can run, and sets TALLY.
-require_minority_of() {
-  local list="$1" fix="$2"
-  local voter quorum
-  local -a members available=()
-  IFS=', ' read -ra members <<<"${list}"
-  for voter in "${members[@]}"; do
-    if [[ "${voter}" == '(unstarted)' ]]; then continue; fi
-    require_known_server "${voter}"
-    if is_one_of "${STATE_OF["${voter}"]:-}" running startable; then available+=("${voter}"); fi
-  done
-  quorum=$((${#members[@]} / 2 + 1))
-  TALLY="${#available[@]} of ${#members[@]} voting members can run, ${quorum} required"
-  if ((${#available[@]} >= quorum)); then die 78 "${available[*]} can elect a leader: ${TALLY}" "${fix}"; fi
+  assess_survey
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
 # A server that this bundle does not know cannot be probed, fenced or kept stopped.

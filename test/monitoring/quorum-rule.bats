@@ -1,0 +1,73 @@
+#!/usr/bin/env bats
+# The rule for "is quorum lost", and that watch.sh, which cannot use jq, agrees with it.
+
+setup_file() {
+  cd "${BATS_TEST_DIRNAME}/../.."
+  node_modules/.bin/tsx test/monitoring/emit.ts "${BATS_FILE_TMPDIR}"
+}
+
+setup() {
+  bats_load_library bats-support
+  bats_load_library bats-assert
+  load watched
+  # shellcheck source=templates/functions/quorum.sh
+  source "${BATS_TEST_DIRNAME}/../../templates/functions/quorum.sh"
+}
+
+# assess STATE[=VOTERS]... prints the verdict on host-1, host-2 and so on. VOTERS are digits; u is an unstarted member.
+assess() {
+  local -a SERVERS=()
+  local -A STATE_OF=() VOTERS_OF=()
+  local argument state voters host
+  for argument in "$@"; do
+    host="host-$((${#SERVERS[@]} + 1))"
+    IFS='=' read -r state voters <<<"${argument}"
+    SERVERS+=("${host}")
+    STATE_OF["${host}"]="${state}"
+    VOTERS_OF["${host}"]=$(sed 's/[0-9]/host-&,/g; s/u/(unstarted),/; s/,$//' <<<"${voters}")
+  done
+  assess_survey
+  echo "${QUORUM_VERDICT}"
+}
+
+@test "the rule" {
+  local -a row
+  while read -ra row; do
+    assert_equal "${row[*]:1}: $(assess "${row[@]:1}")" "${row[*]:1}: ${row[0]}"
+  done <<'END'
+lost           running=123   unreachable   unreachable
+lost           startable     unreachable   unreachable
+lost           running=123   uninitialized uninitialized
+lost           unreachable   unreachable   unreachable
+lost           running=12    unreachable   running=12
+lost           running=12u   unreachable   unreachable
+lost           running=1234  running=1234  unreachable  unreachable
+electable      running=123   running=123   unreachable
+electable      startable     running=123   unreachable
+electable      startable
+electable      running=12345 running=123   unreachable  unreachable  unreachable
+unknown-voter  running=1234  unreachable   unreachable
+inconclusive   running=123   unknown       unreachable
+inconclusive   running=12    unreachable   unknown
+kept           running=123   unknown       serving
+END
+}
+
+@test "watch.sh agrees with it on every combination of three members" {
+  local -a states=(leader leaderless starting slow off) members
+  local -A surveyed=([leader]=serving [leaderless]=running=123 [starting]=running=123 [slow]=running=123 [off]=unreachable)
+  local a b c verdict has_leader
+  create_watched_host "${BATS_FILE_TMPDIR}/default" "${BATS_TEST_TMPDIR}"
+  for ((a = 0; a < 5; a++)); do for ((b = a; b < 5; b++)); do for ((c = b; c < 5; c++)); do
+    members=("${states[a]}" "${states[b]}" "${states[c]}")
+    set_states "${members[@]}"
+    verdict=$(assess "${surveyed["${members[0]}"]}" "${surveyed["${members[1]}"]}" "${surveyed["${members[2]}"]}")
+    has_leader=$(bash "${root}/before/watch.sh" --metrics | sed -n 's/^plan_etcd_has_leader{.*} //p')
+    case "${verdict} ${has_leader:-unknown}" in
+      'kept 1' | 'lost 0' | 'electable 0' | 'electable unknown') ;;
+      # Phase 1 asks the operator about silent servers. watch.sh cannot, so it reports UNKNOWN if none answers in time.
+      'lost unknown') assert_regex "${members[*]}" '^(slow|off) off off$' ;;
+      *) fail "${members[*]}: the rule says ${verdict}, but plan_etcd_has_leader is ${has_leader:-absent}" ;;
+    esac
+  done; done; done
+}
