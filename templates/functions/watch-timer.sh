@@ -1,0 +1,57 @@
+# The systemd timer that runs watch.sh every minute. Its units are named after those of the backups.
+
+install_watch_timer() {
+  local name="$1" directory="$2"
+  # Change: write {/usr/local/lib,/opt,/var/lib}/${name}/{before/watch.sh,run-watch.sh}
+  run write_file "${directory}/before/watch.sh" <"${SELF%/*}/watch.sh"
+  write_watch_runner "${directory}/run-watch.sh"
+  # Change: write /etc/systemd/system/${name}-watch.{service,timer}
+  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-watch.service" <<END
+[Unit]
+Description=Control Plane quorum and backup checks on ${HOST}
+
+[Service]
+Type=oneshot
+ExecStart=/bin/bash ${directory}/run-watch.sh
+TimeoutStartSec=2min
+END
+  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-watch.timer" <<END
+[Unit]
+Description=Control Plane monitoring timer on ${HOST}
+
+[Timer]
+OnCalendar=minutely
+AccuracySec=10s
+
+[Install]
+WantedBy=timers.target
+END
+  # Change: systemctl daemon-reload
+  run systemctl daemon-reload
+  # Change: systemctl enable --now ${name}-watch.timer (every minute, it writes plan.prom for node_exporter)
+  run systemctl enable --now "${name}-watch.timer"
+}
+
+# It looks for node_exporter on every run, so that the two can be installed in either order.
+write_watch_runner() {
+  local path="$1"
+  run write_file "${path}" <<'END'
+# Writes metrics for node_exporter. Without node_exporter, the unit fails unless watch.sh reports OK.
+watch="${0%/*}/before/watch.sh"
+for directory in /var/lib/prometheus/node-exporter /var/lib/node_exporter{/textfile_collector,}; do
+  if [[ ! -d "${directory}" ]]; then continue; fi
+  metrics=$(bash "${watch}" --metrics) || { echo "${metrics}" && exit 1; }
+  install -m 644 /dev/stdin "${directory}/plan.new" <<<"${metrics}" && mv -fT "${directory}"/plan.{new,prom}
+  exit
+done
+exec bash "${watch}"
+END
+}
+
+remove_watch_timer() {
+  local name="$1"
+  # Change: systemctl disable --now ${name}-watch.timer
+  if [[ -e "/etc/systemd/system/${name}-watch.timer" ]]; then run systemctl disable --now "${name}-watch.timer"; fi
+  # Change: rm /etc/systemd/system/${name}-watch.{service,timer}
+  run rm -f -- "/etc/systemd/system/${name}-watch."{service,timer}
+}
