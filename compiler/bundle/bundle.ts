@@ -1,6 +1,7 @@
 // Generates a bundle's files one at a time, ending with SHA256SUMS in coreutils format.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { emitManual } from '../emit/manual.ts';
 import { memoizeLast } from '../emit/memoize.ts';
 import { type ScriptSummary, summarizeScript } from '../emit/parts.ts';
 import { createReviewEmitter } from '../emit/review/checklist.ts';
@@ -8,6 +9,7 @@ import { emitRunbookHtml } from '../emit/runbook/html.ts';
 import { buildRunbookView, emitChoice, emitRunbook } from '../emit/runbook/runbook.ts';
 import { emitRecover, emitTopLevelRecover } from '../emit/scripts/recover.ts';
 import { createScriptEmitter, type EmittedFile } from '../emit/scripts/script.ts';
+import { emitSetUp } from '../emit/scripts/set-up.ts';
 import type { Templates } from '../emit/templates.ts';
 import { emitTriage } from '../emit/triage.ts';
 import { sha256 } from '../io/sha256.ts';
@@ -78,7 +80,9 @@ function* emitPreIncidentFiles(
     }
   }
   yield reviewed.add(emitTopLevelRecover(first, templates));
+  yield reviewed.add(emitSetUp(first, templates));
   yield* emitTriage(first, templates).map(reviewed.add);
+  yield* emitManual(first, templates);
   yield* reviewed.files(`cluster ${first.cluster.name}, for every recovery host`, first, templates);
 }
 
@@ -98,7 +102,9 @@ function* emitPlanFiles(
     yield file;
   }
   yield reviewed.add(emitRecover(plan, templates));
+  yield reviewed.add(emitSetUp(plan, templates));
   yield* emitTriage(plan, templates).map(reviewed.add);
+  yield* emitManual(plan, templates);
   const runbook = buildRunbookView(plan, summaries);
   yield { path: 'RUNBOOK.md', mode: 0o644, text: emitRunbook(runbook, templates) };
   yield { path: 'RUNBOOK.html', mode: 0o644, text: emitRunbookHtml(runbook, templates) };

@@ -5,13 +5,14 @@ import { builtFile, precompileTemplates } from './render.ts';
 import { loadTemplates } from './templates.ts';
 
 const templates = loadTemplates();
-const { script, start, recover, recoverAny, triage, watch } = templates;
+const { script, start, recover, recoverAny, setUp, triage, watch } = templates;
 const { alerts, runbook, choice, review, runbookPage } = templates;
 const bash = [
   script,
   start,
   recover,
   recoverAny,
+  setUp,
   triage,
   watch,
   ...Object.values(templates.scripts),

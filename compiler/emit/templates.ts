@@ -37,6 +37,7 @@ export function loadTemplates() {
     },
     recover: read('recover.sh.hbs'),
     recoverAny: read('recover-any.sh.hbs'),
+    setUp: read('set-up.sh.hbs'),
     triage: read('triage.sh.hbs'),
     watch: read('watch.sh.hbs'),
     /** The functions that only triage.sh and watch.sh call. */
@@ -50,6 +51,7 @@ export function loadTemplates() {
     /** The layout and style sheet of RUNBOOK.html. */
     runbookPage: read('runbook.html.hbs'),
     runbookStyle: read('runbook.css'),
+    manual: listFiles('manual/').map((name) => ({ name, text: read(`manual/${name}`) })),
     /** The README.md of a bundle that is compiled before an incident. */
     choice: read('choice.md.hbs'),
     review: read('review.md.hbs'),

@@ -1,0 +1,40 @@
+#!/usr/bin/env bats
+# set-up.sh. test/new-user.sh runs it under a real systemd.
+load case
+
+use_bundle() {
+  WORLD_INTACT=yes build_world "$1"
+  mkdir -p "${WORLD}"/run/host-{1,2}/systemd/system "${WORLD}"/disk/host-{1,2}/etc/systemd/system
+}
+
+@test "one command installs the timers, takes a backup and rehearses, and a dry run changes nothing" {
+  use_bundle "${three}"
+  fingerprint >"${WORLD}/tmp/before"
+  run on_machine host-2 "${GENERATED}/${three}/set-up.sh"
+  assert_ended 3
+  assert_unchanged "${WORLD}/tmp/before"
+
+  run on_machine host-2 "${GENERATED}/${three}/set-up.sh" --apply
+  assert_ended 0
+  assert_line --partial 'host-2 is set up'
+  assert_line --regexp 'Monitoring reports (OK|WARNING|CRITICAL|UNKNOWN): '
+  assert_ran 'systemctl enable --now plan-acme-host-2-watch.timer'
+  assert_file_contains "$(data_path host-2 plan-recovery/rehearsal)" 'result passed'
+}
+
+@test "a changed bundle installs nothing" {
+  use_bundle "${three}"
+  cp -r -- "${GENERATED}/${three}" "${WORLD}/disk/host-1/root/bundle"
+  echo reboot >>"${WORLD}/disk/host-1/root/bundle/before/rehearse-on-host-1.sh"
+  run on_machine host-1 /root/bundle/set-up.sh --apply
+  assert_ended 78
+  assert_equal "$(changes)" ''
+}
+
+@test "a failed rehearsal fails the set-up" {
+  use_bundle "${three}"
+  fault 'etcdutl snapshot restore*' fail '1 disk error'
+  run on_machine host-1 "${GENERATED}/${three}/set-up.sh" --apply
+  assert_failure
+  refute_output --partial 'is set up'
+}
