@@ -15,7 +15,8 @@ const bash = [
   setUp,
   triage,
   watch,
+  templates.reviewScript,
   ...Object.values(templates.scripts),
 ];
-const html = [runbookPage];
+const html = [runbookPage, templates.reviewPage];
 writeFileSync(builtFile, precompileTemplates([...bash, alerts, runbook, choice, review], html));
