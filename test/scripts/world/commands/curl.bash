@@ -78,6 +78,7 @@ write_to() {
 write_out() {
   local text="${WRITE_OUT//%\{http_code\}/$1}"
   text="${text//%\{time_connect\}/${CONNECT_TIME}}"
+  text="${text//%\{time_appconnect\}/${CONNECT_TIME}}"
   [[ "${text}" != *'%{'* ]] || unsupported "--write-out ${WRITE_OUT}"
   printf '%b' "${text}"
 }
