@@ -32,6 +32,7 @@ const role = z.enum([
   'clients',
   'verify',
   're-add',
+  'promote',
   'snapshot',
   'rehearse',
   'install-timer',

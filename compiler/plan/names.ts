@@ -22,6 +22,7 @@ const verbs: Readonly<Record<Script['role'], string>> = {
   clients: 'start-clients',
   verify: 'verify',
   're-add': 're-add',
+  promote: 'promote',
   snapshot: 'snapshot',
   rehearse: 'rehearse',
   'install-timer': 'install-timer',

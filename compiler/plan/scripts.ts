@@ -59,6 +59,7 @@ export function planScripts(
     ...hosts
       .filter(mayReturn)
       .map((host) => ({ ...onHost('re-add', host, 'if-needed'), host: chosen })),
+    ...hosts.filter(mayReturn).map((host) => onHost('promote', host, 'if-needed')),
     // Phase 1 may find that it has to create a Swarm although the inventory does not say so.
     ...(swarm && !newSwarm ? clients.filter(hasDisk) : []).map((host) =>
       onHost('client-swarm', host, 'if-needed'),
@@ -154,6 +155,7 @@ const closingAdvice: Partial<Readonly<Record<Role, string>>> = {
   verify:
     'take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data',
   're-add': 'resume writes, and run bash recover.sh to verify again',
+  promote: 'run bash recover.sh on the recovery host',
   'client-swarm': 'run bash recover.sh on the recovery host',
   snapshot: 'keep a copy of the backup outside this cluster',
   rehearse: 'nothing',

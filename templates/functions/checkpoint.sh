@@ -12,7 +12,18 @@ boot $(</proc/sys/kernel/random/boot_id)
 up ${uptime}
 data ${digest}
 survivors ${survivors}
+current ${IS_DATA_CURRENT}
 END
+}
+
+# Sets IS_DATA_CURRENT to yes if no failover can be missing from this host's data. That takes a member which has been
+# running since it last had a leader: one that has restarted serves no clients, and may have been away for any time.
+assess_data_currency() {
+  local has_leader
+  IS_DATA_CURRENT='no'
+  if [[ "${SOURCE}" != 'local' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
+  has_leader=$(probe_leader "${CLIENT_URL}")
+  if [[ "${has_leader}" == 'no' ]]; then IS_DATA_CURRENT='yes'; fi
 }
 
 # Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
@@ -95,3 +106,5 @@ probe_survivor() {
   local host="$1"
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
 }
+
+is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }

@@ -40,6 +40,8 @@ remove_stale_learner() {
   local host="$1"
   local ids id
   ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
+  # Rarely: a failed join has left a learner
+  # Change: etcdctl member remove <learner>
   for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
 }
 

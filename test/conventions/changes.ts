@@ -14,7 +14,8 @@ const readOnlyCommands = new Set(
 /** The read-only uses of other commands. */
 const readOnlyUses = [
   /^docker(_once|_retry)? (info|ps|inspect|(node|service|network|volume) (ls|inspect|ps))\b/u,
-  /^etcdctl(_timed|_within (\S+|\$\(\(.*\)\)))? (get|member list|alarm list|endpoint)\b/u,
+  /^etcdctl(_timed|_within (\S+|\$\(\(.*\)\)))? (get|member list|alarm list|user (list|get)|endpoint)\b/u,
+  /^pg_waldump /u,
   /^etcdutl snapshot status\b/u,
   /^systemctl (show|cat|is-\w+)\b/u,
   /^ip -o (route get|address$)/u,
@@ -40,6 +41,7 @@ const harmless = [
   /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
   /^stream_snapshot: \$\{extract/u, // tar, to standard output
   /^query_instance: (psql|docker_once exec) /u, // a SELECT
+  /^read_wal: docker_once run --rm --network none /u, // pg_waldump, on a read-only mount
   // These write below SCRATCH, which is in memory.
   /^main: mktemp -d \/dev\/shm\//u,
   /^(enter_data_dir|load_backup|open_backup|load_databases): mkdir (-p )?-- \$\{directory\}$/u,

@@ -28,6 +28,15 @@ start_fails() {
   start_fails 78 'the voting members are host-1 host-2'
 }
 
+@test "phase 4 refers to phase 1 if the Swarm has lost quorum again, although Docker still answers" {
+  world_before "${start}"
+  local host
+  for host in host-2 host-3; do set_state "node/$(get_state "host/${host}/node")/role" manager; done
+  fails 78 'the Swarm has lost quorum since phase 1: 0 of its 2 other managers are up' "${start}"
+  assert_output --partial 'run 01-prepare-on-host-1.sh again'
+  assert_not_ran 'docker service update'
+}
+
 @test "a client host that kept running is restarted once, because it would get no work otherwise" {
   world_after "${five}/04-start-on-eu-1.sh"
   assert_ran 'docker service update .*--force .*pgedge_eu-worker-1'

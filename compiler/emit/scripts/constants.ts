@@ -3,6 +3,7 @@
 import type { Host } from '../../cluster/hosts.ts';
 import { apiTls, apiUrl, clientUrl, peerUrl, runName, swarmAddress } from '../../plan/addresses.ts';
 import type { Plan, Script } from '../../plan/ir.ts';
+import { hasDisk } from '../../plan/scripts.ts';
 import { sh } from '../templates.ts';
 import type { ScriptView } from './view.ts';
 
@@ -47,6 +48,10 @@ export function getPlanConstants(plan: Plan): Constants {
     HOSTS: hosts.map(({ id }) => id),
     SERVERS: servers.map(({ id }) => id),
     CLIENTS: hosts.filter(({ mode }) => mode === 'client').map(({ id }) => id),
+    GONE_HOSTS: hosts
+      .filter((host) => host !== recoveryHost && !hasDisk(host))
+      .map(({ id }) => id)
+      .join(','),
     SERVER_ADDRESSES: servers.map(({ addresses }) => addresses[0]),
     ADDRESSES_OF: mapHosts(hosts, ({ addresses }) => addresses.join(' ')),
     API_URL_OF: mapHosts(hosts, (host) => apiUrl(api, host)),

@@ -14,7 +14,10 @@ export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
     ...script,
     text: render(templates.scripts[script.role], viewOf(script)),
   }));
-  const optionLines = scripts.flatMap(({ text }) => getOptionLines(text));
+  // recover.sh runs the promote script whenever a node is held, so it has no place in the order.
+  const optionLines = [...scripts.map(({ text }) => text), templates.scripts.promote].flatMap(
+    getOptionLines,
+  );
   const view = {
     name: plan.name,
     hasOnePlan: hasOnePlan(plan),

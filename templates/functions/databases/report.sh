@@ -12,27 +12,33 @@ list_database_follow_ups() {
           | "Patroni does not know etcd member \(.): run if-needed/re-add-\(.)-on-\($host).sh")'
 }
 
-# Prints the repair notes of a database, and what to do about them.
+# Prints the repair notes of a database: those in its file, and the new ones in its row.
 list_repairs() {
-  local database="$1"
-  local file="${DATA_DIR}/plan-recovery/repairs/${database}"
-  if [[ ! -e "${file}" ]]; then return 0; fi
-  sort -u -- "${file}"
-  echo "repair the nodes with pgEdge ACE (table-diff, then table-repair), then delete ${file}"
+  local row="$1"
+  local file
+  file="${DATA_DIR}/plan-recovery/repairs/$(jq -r .id <<<"${row}")"
+  {
+    if [[ -e "${file}" ]]; then cat -- "${file}"; fi
+    jq -r '.new_repairs[]?' <<<"${row}"
+  } | sort -u | awk -v file="${file}" '{ print }
+    END { if (NR) print "copy the missing rows, between nodes with pgEdge ACE (table-diff, then table-repair), then delete " file }'
 }
 
 # Prints the rows of the final table.
 build_database_report() {
-  local rows row database voters follow_ups repairs unknown advice
-  rows=$(sample_databases)
+  local rows row database voters set_aside follow_ups repairs unknown advice
+  rows=$(prove_databases)
   if [[ -n "${rows}" ]]; then
     voters=$(get_voters)
+    set_aside=$(get_keys_below plan-recovery/repairs/)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
       follow_ups=$(list_database_follow_ups "${database}" "${voters}")
-      repairs=$(list_repairs "${database}")
+      row=$(jq -c --argjson notes "${set_aside}" \
+        '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
+      repairs=$(list_repairs "${row}")
       jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
-        '.notes += $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
+        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
     done <<<"${rows}"
   fi
   has_marker from-backup || return 0
@@ -47,8 +53,9 @@ build_database_report() {
 format_database_table() {
   jq -sr '
     [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-      (.[] | (.problems + .notes) as $items
-        | [.id, if .problems != [] then "BROKEN" elif .needs_repair then "REPAIR" else "ok" end,
+      (.[] | (.problems + .unknowns + .notes) as $items
+        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
+          elif .needs_repair then "REPAIR" else "ok" end,
           (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
           ($items[1:][] | ["", "", "", "", "", .]))]
     | (transpose | map(map(length) | max + 2)) as $widths
@@ -74,39 +81,48 @@ report_databases() {
   while IFS= read -r line; do info "${line}"; done <<<"${table}"
 }
 
-# A subscription that gets a new slot looks healthy again, but never receives the rows that were written meanwhile.
-# Prints a database and a note for each subscription that is down, unless it has been noted.
+# A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.
+# Prints a database and a note for each such finding, unless it has been noted.
 list_new_repair_notes() {
   local notes database note
-  notes=$(jq -r '.id as $id | .subscriptions[]? | select(.status == "down")
-    | "\($id) \(.subscriber) may be missing rows of \(.provider), because its subscription was down"' \
-    <<<"${DATABASE_ROWS}")
+  notes=$(jq -r '"\(.id) \(.new_repairs[]?)"' <<<"${DATABASE_ROWS}")
   if [[ -z "${notes}" ]]; then return 0; fi
   while read -r database note; do
     if ! grep -qsxF -- "${note}" "plan-recovery/repairs/${database}"; then echo "${database} ${note}"; fi
   done <<<"${notes}"
 }
 
-note_broken_subscriptions() {
-  local notes database note
+save_repair_notes() {
+  local notes database note keys key
   notes=$(list_new_repair_notes)
   if [[ -z "${notes}" ]]; then return 0; fi
   while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
+  # Notes from other hosts have now moved to the file, which the operator can delete.
+  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --arg saved "${notes}" \
+    'to_entries[] | select(.value | inside($saved)).key')
+  # Change: etcdctl del plan-recovery/repairs/<instance>
+  for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
 }
 
 require_healthy_databases() {
-  local broken unfinished
+  local broken unverified unfinished
   broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
   if [[ -n "${broken}" ]]; then
     die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
       'follow the table above, then run this script again'
+  fi
+  unverified=$(jq -sr 'map(select(any(.unknowns[]?; .)).id) | join(",")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${unverified}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
+      "run this script again. If they cannot be queried from ${HOST}, check them yourself and add --skip-verification ${unverified}"
   fi
   unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
   if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
 }
 
 verify_databases() {
-  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has sampled them in its preflight checks
-  note_broken_subscriptions
+  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has verified them in its preflight checks
+  # Rarely: rows may be missing
+  save_repair_notes
   require_healthy_databases
 }

@@ -20,6 +20,7 @@ remove_database_services() {
   local database="$1"
   local service_ids service_id
   service_ids=$(docker_retry service ls --quiet --filter "label=pgedge.database.id=${database}")
+  # Irreversible: docker service rm <service> (each one of ${database})
   for service_id in ${service_ids}; do run docker_retry service rm "${service_id}"; done
 }
 
@@ -46,15 +47,16 @@ query_instance() {
   if [[ -n "${containers}" ]]; then
     docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
   else
-    run_beside_instance "${instance}" "${psql_command[@]}"
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
   fi
 }
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
 run_beside_instance() {
-  local instance="$1" program="$2" arguments=("${@:3}")
-  local service='plan-recovery-query' instance_service option_lines status=0
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
@@ -64,7 +66,9 @@ run_beside_instance() {
       .ContainerSpec.Image') || return
   mapfile -t options <<<"${option_lines}"
 
+  # Change: docker service rm ${service}
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \

@@ -26,6 +26,7 @@ repin_database_services() {
     | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
   if [[ -z "${changes}" ]]; then return 0; fi
   while read -r service old_constraint new_constraint; do
+    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
     run docker_retry service update --detach --no-resolve-image \
       --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
   done <<<"${changes}"
@@ -74,6 +75,7 @@ create_swarm_object() {
   local kind="$1" name="$2"
   local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
   debug "run: POST /${kind}s/create for ${name}"
+  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
   status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
     -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
     || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'

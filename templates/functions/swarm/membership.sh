@@ -76,7 +76,10 @@ join_swarm() {
   jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
     '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
     <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
+  # Rarely: this machine is in another Swarm
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker_retry swarm leave --force; fi
+  # Change: POST http://docker/swarm/join (on Docker's socket)
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   if [[ -s "${SCRATCH}/output" ]]; then

@@ -29,9 +29,12 @@ pin_service() {
       changes+=(--constraint-rm "${constraint}")
     fi
   done <<<"${constraints}"
+  # Change: docker service update ... --constraint-add node.id==<node> ${service}
   run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
   if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
+    # Irreversible: docker node demote <old node>
     run docker_once node demote "${old_node}" || true
+    # Irreversible: docker node rm --force <old node>
     run docker_once node rm --force "${old_node}" || true
   fi
 }
@@ -47,8 +50,10 @@ start_client_service() {
       die 75 "${host} is not a ready node of this Swarm" \
         "start it and run bash recover.sh there, then run this script again. Only if it is lost for good: bash recover.sh --gone ${host}"
     fi
+    # Rarely: the client host is a new Swarm node
     if [[ "${LAST_STATE}" != 'ready' ]]; then pin_service "${service}" "${LAST_STATE##* }"; fi
   fi
+  # Change: docker service scale ${service}=1
   run docker_retry service scale --detach "${service}=1"
 }
 

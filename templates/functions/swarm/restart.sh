@@ -14,6 +14,7 @@ restart_stale_clients() {
     if [[ -z "${task}" ]] || ! is_registered "${host}"; then continue; fi
     created_at=$(docker_retry inspect "${task}" | jq -r '.[0].CreatedAt')
     created=$(date -d "${created_at}" +%s)
+    # Change: docker service update --force <service> (restarts each client host that kept running)
     if ((created <= restored)); then run docker_retry service update --force --detach "${SERVICE_OF["${host}"]}"; fi
   done
 }
@@ -54,6 +55,7 @@ restart_hosts() {
   run mkdir -p -- "${RUN_DIR}"
   for host in "$@"; do
     set_marker "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
+    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its hold)
     release_service "${SERVICE_OF["${host}"]}" --force
   done
   for host in "$@"; do

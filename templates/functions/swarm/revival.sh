@@ -43,25 +43,50 @@ require_swarm_manager() {
   esac
 }
 
-# Counts the managers, because for half a minute after losing quorum Docker answers as if it had a leader.
 get_swarm_action() {
-  local listing reachable leader
+  local counts reachable others leader
+  counts=$(count_other_managers)
+  read -r reachable others <<<"${counts}"
+  if ((others == 0)); then
+    leader=$(probe_swarm_leader)
+    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
+  elif ! is_manager_majority "${reachable}" "${others}"; then
+    echo revive
+  else
+    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
+      elected probe_swarm_leader
+    echo keep
+  fi
+}
+
+# A lost manager that returns to the revived Swarm is a manager again, so losing it again can cost the quorum.
+require_swarm_quorum() {
+  local counts reachable others
+  load_docker_info
+  counts=$(count_other_managers)
+  read -r reachable others <<<"${counts}"
+  if ! is_manager_majority "${reachable}" "${others}"; then
+    die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
+      "run ${PREPARE_SCRIPT} again; it revives the Swarm and keeps the work done so far"
+  fi
+}
+
+# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
+# half a minute after losing quorum, it answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
   local -a other_managers
   # shellcheck disable=SC2016  # a jq variable
   listing=$(get_docker_info '.Swarm | .NodeID as $own
     | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
   read -ra other_managers <<<"${listing}"
   reachable=$(get_listening 2 "${other_managers[@]}" | wc -l)
-  if ((${#other_managers[@]} == 0)); then
-    leader=$(probe_swarm_leader)
-    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
-  elif ((2 * (reachable + 1) <= ${#other_managers[@]} + 1)); then
-    echo revive
-  else
-    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${#other_managers[@]} other managers up" \
-      elected probe_swarm_leader
-    echo keep
-  fi
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
 }
 
 # Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
@@ -112,6 +137,7 @@ revive_swarm() {
   mapfile -t settings <<<"${listing}"
   close_manager_connections "${docker_root}"
   # A revival that timed out may still take effect, and a second one would restart the containers again.
+  # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
     warn "docker swarm init did not succeed: $(tail -n 1 -- "${SCRATCH}/output")"
   fi
@@ -126,6 +152,7 @@ close_manager_connections() {
   local port
   port=$(jq -r '.ListenAddr // "" | (capture(":(?<port>[1-9][0-9]*)$").port // 2377)' \
     "${docker_root}/swarm/docker-state.json")
+  # Change: ss --kill --tcp state established ... (connections to the Swarm's manager port)
   run ss --kill --tcp state established "sport = :${port}" || true
 }
 
@@ -143,8 +170,10 @@ stop_database_containers() (
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
+  # Change: docker exec ... <container> sh -c pg_ctl stop --mode fast ... (each Postgres on ${HOST})
   run with_timeout 4 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
     sh -c 'pg_ctl stop --mode fast --timeout 2; pg_ctl status' || status=$?
+  # Change: docker kill <container> (once its Postgres has stopped)
   if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
 }
 

@@ -5,7 +5,7 @@
 create_world() {
   mkdir -p "${WORLD}"/{disk,run,pending,faults,processes,tmp} \
     "${WORLD}"/state/{host,service,node,network,database-service,record,members,database,job,names,recovered} \
-    "${WORLD}"/state/{users,keys}/old
+    "${WORLD}"/state/{instance,patroni,stopped,stuck} "${WORLD}"/state/{users,keys}/old
   : >"${WORLD}/journal"
   printf '0\n' >"${WORLD}/count"
   printf '100000.00 500.00\n' >"${WORLD}/uptime"

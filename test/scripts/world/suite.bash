@@ -15,7 +15,7 @@ create_suite() {
 # bin/ becomes /usr/bin of every machine, so a script that runs any other command fails. The fakes use tools/.
 install_commands() {
   local command paths
-  local -a simulated=(curl docker dpkg-query etcd etcdctl etcdutl hostname ip psql rsync ss systemctl)
+  local -a simulated=(curl docker dpkg-query etcd etcdctl etcdutl hostname ip pg_waldump psql rsync ss systemctl)
   local -a wrapped=(chcon chmod chown cp date df flock getent ln mkdir mv openssl rm rmdir sha256sum sleep timeout touch)
   local -a real=(age awk base64 basename bash cat cmp comm cut diff dirname du env find findmnt grep gzip head install
     ionice jq mkfifo mktemp od paste readlink realpath renice sed setpriv sort stat sync tail tar tee tr uniq wc xargs)

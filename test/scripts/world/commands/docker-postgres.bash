@@ -31,7 +31,19 @@ respond_for_postgres() {
         | {Spec: (.TaskTemplate.Placement.Constraints[0] = ($ARGS.named[.Name] // empty))}]' \
         /dev/null "${STATE_DIR}"/database/*.json
       ;;
+    'run --rm')
+      load commands/pg_waldump
+      respond "$@"
+      ;;
+    'service scale')
+      [[ "${*: -1}" =~ ^postgres-(.*)=([01])$ ]] || unsupported "$*"
+      if ((BASH_REMATCH[2])); then control_patroni start "${BASH_REMATCH[1]}"; else control_patroni stop "${BASH_REMATCH[1]}"; fi
+      ;;
     'service update')
+      if [[ "$*" =~ --force.*\ postgres-(.*)$ ]]; then
+        control_patroni restart "${BASH_REMATCH[1]}"
+        return
+      fi
       [[ "$*" =~ --constraint-add\ node.id==([^ ]+)\ postgres-(.*)$ ]] || unsupported "$*"
       put "database-service/${BASH_REMATCH[2]}" "${BASH_REMATCH[1]}"
       ;;
@@ -46,4 +58,11 @@ respond_for_postgres() {
 run_psql() {
   load commands/psql
   respond "$@"
+}
+
+control_patroni() {
+  local verb="$1" host="$2"
+  load_model
+  "${verb}_patroni" "app-n1-${host//-/}"
+  run_patroni
 }

@@ -3,7 +3,7 @@
 
 is_mutation() {
   if [[ "$*" == *plan-recovery-query* ]]; then return 1; fi
-  [[ "$1" == kill || "$1" == pull || "$*" == *'pg_ctl stop'* || "${2:-}" =~ ^(update|scale|init|leave|demote|promote|rm|deploy)$ ]]
+  [[ "$1" == kill || "$1" == pull || "$1" == run || "$*" == *'pg_ctl stop'* || "${2:-}" =~ ^(update|scale|init|leave|demote|promote|rm|deploy)$ ]]
 }
 
 daemon_error() {
@@ -25,7 +25,7 @@ respond() {
     printf 'unknown flag: --compose-file\n' >&2
     return 125
   elif [[ "$1" =~ ^(node|service|stack|secret|config)$ ]]; then require_manager; fi
-  if [[ "$*" =~ \ (label=pgedge\.|postgres-|plan-recovery-query) ]]; then
+  if [[ "$*" =~ \ (label=pgedge\.|postgres-|pg_waldump|plan-recovery-query) ]]; then
     load commands/docker-postgres
     respond_for_postgres "$@"
     return

@@ -13,10 +13,11 @@ list_keys() {
   take root key-root
   root="${root:+/${root}}"
   KEYS=()
-  for file in "${STATE_DIR}"/{database,record,"keys/${CLUSTER}"}/*; do
+  for file in "${STATE_DIR}"/{database,instance,record,"keys/${CLUSTER}"}/*; do
     id="${file##*/}" id="${id%.json}"
     case "${file#"${STATE_DIR}/"}" in
       database/*) KEYS+=("${root}"/{database_specs,databases,resource_state}/"${id}") ;;
+      instance/*) KEYS+=("${root}/instances/${id%%-*}/${id}") ;;
       record/*) KEYS+=("${root}/hosts/${id}") ;;
       *) KEYS+=("${id//%//}") ;;
     esac
@@ -26,10 +27,15 @@ list_keys() {
 
 # The Control Plane compresses large values.
 print_value() {
-  local key="$1" id="${1##*/}" data
+  local key="$1" id="${1##*/}" data host scope
   local -a query=(jq -cj -L "${WORLD_HOME}/model")
   case "${key}" in
     */hosts/*) printf '{"id":"%s"}' "${id}" ;;
+    */instances/*)
+      read -r host scope <"${STATE_DIR}/instance/${id}"
+      printf '{"instance_id":"%s","host_id":"%s","database_id":"%s","node_name":"%s","created_at":"2026-11-01T08:00:10Z"}' \
+        "${id}" "${host}" "${scope%:*}" "${scope#*:}"
+      ;;
     */databases/*) "${query[@]}" '{database_id: .id, state}' "${STATE_DIR}/database/${id}.json" ;;
     */database_specs/*) "${query[@]}" 'include "database"; stored_spec' "${STATE_DIR}/database/${id}.json" ;;
     */resource_state/*)
@@ -85,5 +91,13 @@ put_key() {
 
 del_key() {
   find_key_file "$1"
-  rm -f -- "${KEY_FILE}"
+  rm -f -- "${KEY_FILE}" ${FLAG[prefix]:+"${KEY_FILE}"*}
+}
+
+# One comparison of a value, and one put if it holds.
+txn_key() {
+  local comparison key value pattern='^value\("(.*)"\) = "(.*)"$'
+  { read -r comparison && read -r _ && read -r _ key value; } || unsupported 'an incomplete transaction'
+  [[ "${comparison}" =~ ${pattern} ]] || unsupported "${comparison}"
+  if is "keys/${CLUSTER}/${BASH_REMATCH[1]//\//%}" "${BASH_REMATCH[2]}"; then put_key "${key}" "${value}"; fi
 }

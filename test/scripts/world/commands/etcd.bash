@@ -48,6 +48,10 @@ respond() {
   if [[ "${force}" == yes && -n "${count}" && "${directory}" == */plan-recovery/* ]]; then
     printf '{"level":"warn","msg":"discarding uncommitted WAL entries","number-of-discarded-entries":%s}\n' "${count}"
   fi
+  if [[ "${urls}" == *0.0.0.0* ]]; then
+    load_model
+    run_patroni "${DB[cluster]}"
+  fi
   printf '{"level":"info","msg":"ready to serve client requests"}\n'
   printf '%s\n' "${directory}" "${urls}" >"${WORLD}/processes/$$"
   exec "${WORLD_SUITE}/holders/etcd" 3600

@@ -2,7 +2,8 @@
 # etcdctl, against a Control Plane or against an etcd that the script has started.
 
 is_mutation() {
-  [[ " $* " =~ \ (snapshot\ save|member\ remove|put|del|defrag|alarm\ disarm)\  ]]
+  [[ " $* " =~ \ (snapshot\ save|member\ remove|put|del|defrag|alarm\ disarm)\  ]] \
+    || [[ " $* " =~ \ (txn|grant-role|revoke-role)\  ]]
 }
 
 fail_with() {
@@ -43,12 +44,22 @@ respond() {
     'alarm list') if ! is alarms ''; then cat -- "${STATE_DIR}/alarms"; fi ;;
     'alarm disarm') rm -f -- "${STATE_DIR}/alarms" ;;
     defrag) printf 'Finished defragmenting etcd member[%s]\n' "${FLAG[endpoints]}" ;;
-    'get '* | 'put '* | 'del '*)
+    'get '* | 'put '* | 'del '* | txn)
       load commands/etcd-keys
       "${WORDS[0]}_key" "${WORDS[@]:1}"
       ;;
+    'user list') (cd "${STATE_DIR}/instance" && printf 'instance-%s\n' *) ;;
+    'user get')
+      if is "keys/${CLUSTER}/.revoked-${WORDS[2]}" ''; then printf '{"roles":["%s"]}\n' "${WORDS[2]}"; else echo '{}'; fi
+      ;;
+    'user revoke-role') put "keys/${CLUSTER}/.revoked-${WORDS[2]}" yes ;;
+    'user grant-role') rm -f -- "${STATE_DIR}/keys/${CLUSTER}/.revoked-${WORDS[2]}" ;;
     *) unsupported "${WORDS[*]}" ;;
   esac
+  if [[ "${MARK}" == M && "${LISTENER}" == client && -e "${STATE_DIR}/replicated" ]]; then
+    load_model
+    run_patroni
+  fi
 }
 
 parse_options() {

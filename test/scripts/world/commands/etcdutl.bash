@@ -82,6 +82,10 @@ snapshot_restore() {
   for key in users recovered keys; do
     if [[ -e "${STATE_DIR}/${key}/${DB[cluster]}" ]]; then cp -aT -- "${STATE_DIR}/${key}/"{"${DB[cluster]}","${cluster}"}; fi
   done
+  if [[ "${DB[cluster]}" == old && -d "${STATE_DIR}/patroni-keys/${DB[revision]}" ]]; then
+    rm -f -- "${STATE_DIR}/keys/${cluster}"/%patroni%*
+    cp -- "${STATE_DIR}/patroni-keys/${DB[revision]}"/* "${STATE_DIR}/keys/${cluster}"
+  fi
   printf '{"level":"info","msg":"restored snapshot"}\n' >&2
 }
 

@@ -1,11 +1,102 @@
 # shellcheck shell=bash
-# psql answers one query: how much a node has received from each other node. docker exec runs it too.
+# psql answers the scripts' queries, which it tells apart by a word in each. docker exec runs it too.
+#
+# These states of a host damage its instance:
+#   mute-postgres   yes: it does not answer          tables    its replicated tables, as JSON
+#   deaf            yes: it receives no sync event   no-slots  yes: its replication slots are gone
+#   archiving       failing
 
 is_mutation() { false; }
 
 respond() {
-  local lsn=50331648 number nodes=''
-  [[ "$*" =~ host=([^ ]+).*spock\.progress ]] || unsupported "$*"
+  local sql="${*: -1}" file host lsn=50331648
+  [[ "$*" =~ host=([^ ]+) ]] || unsupported "$*"
+  TARGET="${BASH_REMATCH[1]}" INSTANCE=''
+  load cluster model/postgres
+  if [[ -e "${STATE_DIR}/replicated" ]]; then
+    list_replicated
+    for file in "${REPLICATED[@]}"; do
+      read -r host _ <"${STATE_DIR}/instance/${file}"
+      if [[ "${host}" == "${TARGET}" ]]; then INSTANCE="${file}"; fi
+    done
+  fi
+  if ! is_postgres_up; then
+    printf 'psql: error: connection to server at "%s" failed: Connection refused\n' "${TARGET}" >&2
+    return 2
+  fi
+  case "${sql}" in
+    *is_replaying*) print_state ;;
+    *jsonb_each_text*) compare_commits "${sql}" ;;
+    *spock.tables*) print_spock ;;
+    *spock.sync_event*) if is_any_deaf; then printf '%s\n' "$((lsn + 1))"; else printf '%s\n' "${lsn}"; fi ;;
+    *spock.progress*) if is_any_deaf && ! is "host/${TARGET}/deaf" yes; then print_progress "$((lsn + 1))"; else print_progress "${lsn}"; fi ;;
+    *pg_switch_wal*) printf '"000000010000000000000003"\n' ;;
+    *pg_ls_archive_statusdir*) if is "host/${TARGET}/archiving" failing; then echo false; else echo true; fi ;;
+    *) unsupported "${sql}" ;;
+  esac
+}
+
+is_postgres_up() {
+  if is "host/${TARGET}/mute-postgres" yes; then return 1; fi
+  if [[ -z "${INSTANCE}" ]]; then
+    is "host/${TARGET}/power" on && runs_postgres "${TARGET}"
+  else
+    is_patroni_running "${INSTANCE}" && read_pgdata && ((${#COMMITS[@]} > 0))
+  fi
+}
+
+is_any_deaf() {
+  local host
+  for host in "${HOSTS[@]}"; do
+    if is "host/${host}/deaf" yes; then return 0; fi
+  done
+  return 1
+}
+
+print_state() {
+  local is_primary=true commits='"1":"0"' replicas='' history=null xid id
+  local -a histories
+  if [[ -z "${INSTANCE}" ]]; then
+    POSITION=50331648 TIMELINE=1
+  else
+    is primary "${INSTANCE}" || is_primary=false
+    for xid in "${!COMMITS[@]}"; do commits+=",\"$((xid + 1))\":\"${COMMITS[xid]}\""; done
+    commits="${commits#*,}"
+    histories=("${PGDATA}"/pg_wal/*.history)
+    if ((TIMELINE > 1)); then history=$(sha256sum <"${histories[-1]}") history="\"${history%% *}\""; fi
+    for id in "${REPLICATED[@]}"; do
+      if [[ "${id}" != "${INSTANCE}" ]] && is_patroni_running "${id}"; then replicas+="${replicas:+,}\"${id}\""; fi
+    done
+  fi
+  printf '{"is_primary":%s,"timeline":%s,"position":%s,"history":%s,"is_replaying":false,"commits":{%s},' \
+    "${is_primary}" "${TIMELINE}" "${POSITION}" "${history}" "${commits}"
+  printf '"replicas":[%s],"has_spock":true,"is_archiving":true}\n' "${replicas}"
+}
+
+compare_commits() {
+  local rest="$1" pattern='"([0-9]+)":"([0-9]+)"(.*)'
+  while [[ -n "${INSTANCE}" && "${rest}" =~ ${pattern} ]]; do
+    if [[ "${COMMITS[BASH_REMATCH[1] - 1]:-}" != "${BASH_REMATCH[2]}" ]]; then
+      echo false
+      return
+    fi
+    rest="${BASH_REMATCH[3]}"
+  done
+  echo true
+}
+
+print_spock() {
+  local tables slots='"slot"' number subscriptions=''
+  take tables "host/${TARGET}/tables" '[{"name":"public.t","set":"default"}]'
+  if is "host/${TARGET}/no-slots" yes; then slots=''; fi
+  for ((number = 1; number <= ${#HOSTS[@]}; number++)); do subscriptions+=",\"n${number}\":{\"slot\":\"slot\"}"; done
+  printf '{"tables":%s,"subscriptions":{%s},"slots":[%s],"progress":' "${tables}" "${subscriptions#,}" "${slots}"
+  print_progress 50331648
+  printf '}\n'
+}
+
+print_progress() {
+  local lsn="$1" number nodes=''
   for ((number = 1; number <= ${#HOSTS[@]}; number++)); do
     nodes+=", \"n${number}\": {\"lsn\": ${lsn}, \"committed_at\": \"2026-11-03T02:00:00+00:00\"}"
   done

@@ -18,7 +18,7 @@ respond() {
   for file in "${STATE_DIR}"/service/*/task-state; do
     if is "${file#"${STATE_DIR}/"}" rejected; then waiting+=("${file}"); fi
   done
-  if ((${#waiting[@]} > 0)); then
+  if ((${#waiting[@]} > 0)) || [[ -e "${STATE_DIR}/replicated" ]]; then
     load_model
     tick "${seconds}"
   else

@@ -13,6 +13,13 @@ respond() {
   fi
   take unit unit
   if [[ "$*" == *.timer* ]] || is orchestrator swarm; then return 0; fi
+  if [[ "${*: -1}" == patroni-app-n1-* && "${verb}" =~ ^(enable|disable|restart)$ ]]; then
+    load_model
+    verb="${verb/enable/start}" unit="${*: -1}"
+    "${verb/disable/stop}_patroni" "${unit#patroni-}"
+    run_patroni
+    return 0
+  fi
   if [[ "${verb}" != daemon-reload && "${*: -1}" != "${unit}" ]]; then
     printf 'Failed to %s %s: Unit not found.\n' "${verb}" "${*: -1}" >&2
     return 5

@@ -130,6 +130,7 @@ deploy_database() {
     take node "host/${host}/node"
     put "database-service/${host}" "${node}"
   done
+  deploy_instances "${id}"
 }
 
 # edit_database ID JQ_ARGUMENT...

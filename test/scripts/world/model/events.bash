@@ -33,6 +33,7 @@ tick() {
     done
     if ((${#due[@]} > 0)); then rm -- "${due[@]}"; fi
     for file in "${due[@]##*/}"; do run_event "${file%%@*}" "${file#*@}"; done
+    run_patroni
   done
   retry_rejected_tasks
 }
@@ -49,6 +50,7 @@ run_event() {
     swarm-election) elect_swarm_leader ;;
     unit-start) start_unit "${subject}" || true ;;
     unit-gone) stop_unit "${subject}" ;;
+    lease) expire_lease "${subject}" ;;
     job) advance_job "${subject}" ;;
     record-gone) remove_host_record "${subject}" ;;
     *) unsupported "event ${kind}" ;;

@@ -94,6 +94,7 @@ replicate() {
 # NUMBER CLUSTER REVISION HOLDER...
 write_to_clusters() {
   local cluster number
+  commit_row
   for cluster in "${STATE_DIR}"/members/*; do
     cluster="${cluster##*/}"
     has_leader "${cluster}" || continue
@@ -103,6 +104,7 @@ write_to_clusters() {
     next_number number write-number
     make_db "${DATA}/etcd/member/snap/db" "${cluster}" "$((DB[revision] + 1))" "${DB[writes]} ${number}"
     printf '%s\n' "${number} ${cluster} $((DB[revision] + 1)) ${RUNNING[*]}" >>"${WORLD}/acknowledged"
+    if [[ "${cluster}" == old ]]; then remember_patroni_keys "$((DB[revision] + 1))"; fi
     replicate "${RUNNING[@]}"
   done
 }

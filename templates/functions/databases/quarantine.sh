@@ -1,0 +1,144 @@
+# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
+#
+# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
+# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
+
+# The record says how much of the instance's WAL the primary is known to have: {timeline, position, history}.
+quarantine_instance() {
+  local instance="$1" record="$2"
+  local id roles
+  id=$(jq -r .id <<<"${instance}")
+  record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
+  roles=$(get_etcd_roles "instance-${id}")
+  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi # an earlier record says less, and so is safer
+  # Change: etcdctl put plan-recovery/quarantine/<instance> ...
+  run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
+  # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)
+  run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
+}
+
+get_etcd_roles() {
+  local user="$1"
+  local users
+  users=$(etcdctl_timed user list) || return
+  if is_listed "${user}" "${users}"; then etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+}
+
+# A survivor that was cut off before the other servers failed looks current, but one of its replicas may have taken over.
+quarantine_lost_replicas() {
+  local node="$1" lost_hosts="$2"
+  local record instances instance
+  record=$(jq -c '{timeline}' <<<"${node}")
+  instances=$(jq -c --arg hosts "${lost_hosts}" \
+    '.instances[] | select(IN(.host; $hosts / "," | .[])) | {id, created_at}' <<<"${node}")
+  for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
+}
+
+# A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.
+quarantine_running_instance() {
+  local scope="$1" instance="$2"
+  local id
+  id=$(jq -r .id <<<"${instance}")
+  quarantine_instance "${instance}" '{"is_diverged":true}'
+  restart_instance "${id}"
+  wait_for "${DEADLINE_FRESH}" "${id} to leave ${scope}" gone probe_member_key "${scope}" "${id}"
+}
+
+probe_member_key() {
+  local scope="$1" instance="$2"
+  local key
+  if key=$(etcdctl_timed get --keys-only "/patroni/${scope}/members/${instance}"); then
+    echo "${key:-gone}"
+  else
+    echo unknown
+  fi
+}
+
+# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
+get_quarantined_instances() {
+  local records
+  records=$(get_keys_below plan-recovery/quarantine/) || return
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+    | select($record and $record.created_at == .created_at) | . + $record'
+}
+
+# Lets this host's quarantined instances rejoin. One that has commits of its own is first set aside, and Patroni then
+# copies it afresh from the primary.
+readmit_instances() {
+  local instances instance id database directory verdict
+  instances=$(get_quarantined_instances | jq -c --arg host "${HOST}" 'select(.host == $host)')
+  for instance in ${instances}; do
+    id=$(jq -r .id <<<"${instance}")
+    database=$(jq -r .database <<<"${instance}")
+    directory=$(get_instance_directory "${database}" "${id}") || die_unreadable "${database}"
+    if [[ ! -d "${directory}" ]]; then
+      warn "${id} stays out of ${database}, because ${directory} is missing. Mount it, then run bash recover.sh again"
+      continue
+    fi
+    verdict=$(probe_own_commits "${instance}" "${directory}")
+    # Rarely: an instance has commits that its new primary lacks
+    if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}"; fi
+    # Change: etcdctl user grant-role instance-<instance> ...
+    run etcdctl_timed user grant-role "instance-${id}" "instance-${id}"
+    # Change: etcdctl del plan-recovery/quarantine/<instance>
+    run etcdctl_timed del "plan-recovery/quarantine/${id}"
+    info "${id} may rejoin ${database}"
+  done
+}
+
+# Prints none if the primary has every commit of a stopped instance, or else possible.
+probe_own_commits() {
+  local instance="$1" directory="$2"
+  local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
+  if [[ ! -d "${directory}/pgdata" ]]; then echo none && return; fi
+  fields=$(jq -r '"\(.is_diverged) \(.timeline) \(.position) \(.history)"' <<<"${instance}")
+  read -r is_diverged timeline position history <<<"${fields}"
+  if [[ "${is_diverged}" == 'true' ]]; then echo possible && return; fi
+
+  # A promotion leaves a history file.
+  for file in "${wal}"/*.history; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    checksum=$(sha256sum <"${file}") file="${file##*/}"
+    if ((16#${file%.*} > timeline)) \
+      || { ((16#${file%.*} == timeline)) && ! is_one_of "${history}" null "${checksum%% *}"; }; then
+      echo possible && return
+    fi
+  done
+  if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_tail "${instance}" "${directory}"; fi
+}
+
+# Looks for a transaction after the position at which the other instance was promoted. pg_waldump fails both at the
+# end of the WAL and if it cannot read it, so it must first find a record before that position.
+probe_wal_tail() {
+  local instance="$1" directory="$2"
+  local timeline position segment_start status=0
+  timeline=$(jq -r .timeline <<<"${instance}")
+  position=$(jq -r .position <<<"${instance}")
+  segment_start=$(((position - 1) / 16777216 * 16777216))
+  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
+    --start "$(format_lsn "${segment_start}")" >/dev/null 2>&1; then
+    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
+      --start "$(format_lsn "${position}")" --rmgr Transaction >/dev/null 2>&1 || status=$?
+  fi
+  if ((status == 1)); then echo none; else echo possible; fi
+}
+
+format_lsn() {
+  local position="$1"
+  printf '%X/%X\n' "$((position >> 32))" "$((position & 0xFFFFFFFF))"
+}
+
+# The note waits in etcd until verification on the recovery host lists it.
+set_aside_instance() {
+  local database="$1" instance="$2" directory="$3"
+  local target note
+  target="${directory}/pgdata.set-aside-$(date +%s)"
+  note="${instance} may have had commits that its primary lacks: its data is in ${target} on ${HOST}"
+  # Change: etcdctl put plan-recovery/repairs/<instance> ...
+  run etcdctl_timed put "plan-recovery/repairs/${database}/${instance}" "${note}"
+  # Change: mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>
+  run mv -T -- "${directory}/pgdata" "${target}"
+  run sync -- "${directory}"
+  warn "${note}"
+}

@@ -1,0 +1,68 @@
+# The etcd data that a rollback puts back names the primaries from before the recovery. It has no quorum, so no hold
+# can be written to it. The instances that it could promote are stopped instead, until the old cluster runs again.
+
+# Sets OUTDATED to a line SCOPE INSTANCE HOST for each instance, other than the primary, of a node whose primary may
+# have changed since the restore.
+select_outdated_instances() {
+  local current=''
+  OUTDATED=''
+  if ! has_marker nodes; then return 0; fi
+  if has_marker outdated; then
+    OUTDATED=$(<"${RUN_DIR}/outdated")
+    return
+  fi
+  if has_marker started; then
+    if is_listening "${RECOVERY_ETCD}" && load_credentials "${DATA_DIR}"; then
+      current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null) || current=''
+    fi
+    OUTDATED=$(jq -r --arg hold "$(get_hold_name)" --slurpfile current <(echo "${current}") '
+      . as $before | .scope as $scope | ($current | map(select(.scope == $scope))[0]) as $now
+      | select($now.leader == null or ($now.leader | IN($hold, $before.leader) | not))
+      | ($now // .).instances[] | select(.id != $now.leader) | "\($scope) \(.id) \(.host)"' "${RUN_DIR}/nodes")
+  fi
+}
+
+require_stoppable_instances() {
+  local scope instance host
+  if [[ -z "${OUTDATED}" ]]; then return 0; fi
+  while read -r scope instance host; do
+    warn "${scope} may have a new primary, but the original etcd data could promote ${instance}, so that is stopped"
+    if ! is_listed "${instance}" "${OPTIONS[--stopped]:-}"; then require_instance_control "${instance}" "${host}"; fi
+  done <<<"${OUTDATED}"
+}
+
+stop_outdated_instances() {
+  local scope instance host
+  run write_file "${RUN_DIR}/outdated" <<<"${OUTDATED}" # a rerun can no longer ask the restored etcd
+  if [[ -z "${OUTDATED}" ]]; then return 0; fi
+  run mkdir -p -- plan-recovery/stopped
+  while read -r scope instance host; do
+    show_hold "${scope}"
+    run write_file "plan-recovery/stopped/${instance}" <<<"${scope} ${host}"
+    if ! is_listed "${instance}" "${OPTIONS[--stopped]:-}"; then stop_instance "${instance}" </dev/null; fi
+  done <<<"${OUTDATED}"
+}
+
+# The holds of the restored cluster go with its data.
+forget_restored_holds() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" ]] && ! grep -qsF -- "${file##*/} " plan-recovery/stopped/*; then run rm -- "${file}"; fi
+  done
+}
+
+# Once etcd runs again, holds the nodes whose instances a rollback has stopped, and then starts those.
+resume_stopped_instances() {
+  local file scope host node
+  for file in plan-recovery/stopped/*; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    read -r scope host <"${file}"
+    node=$(get_replicated_nodes | jq -c --arg scope "${scope}" 'select(.scope == $scope)')
+    if [[ -n "${node}" ]]; then
+      hold_node "${node}" ''
+      start_instance "${file##*/}" "${host}"
+      poll_until "${DEADLINE_FRESH}" "${file##*/} to start" '/.*' probe_member_key "${scope}" "${file##*/}" || true
+    fi
+    run rm -- "${file}"
+  done
+}

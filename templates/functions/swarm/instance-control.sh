@@ -1,0 +1,52 @@
+# Stops and starts the Postgres instances of a Swarm cluster, and reads the WAL of a stopped one.
+
+# A manager controls the instances of every host, even of one that is off.
+require_instance_control() { :; }
+
+# Prints the host on which a script can restart an instance.
+get_controlling_host() { echo "${RECOVERY_HOST}"; }
+
+get_instance_service() {
+  local instance="$1"
+  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
+}
+
+scale_instance() {
+  local instance="$1" replicas="$2"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service scale <Postgres service>=${replicas}
+  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
+}
+
+stop_instance() {
+  local instance="$1"
+  scale_instance "${instance}" 0
+}
+
+start_instance() {
+  local instance="$1"
+  scale_instance "${instance}" 1
+}
+
+restart_instance() {
+  local instance="$1"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service update --force ... <Postgres service>
+  run docker_once service update --force --detach --no-resolve-image "${service}"
+}
+
+# Runs the pg_waldump of the instance's own image, with its data mounted read-only.
+read_wal() {
+  local instance="$1" directory="$2" options=("${@:3}")
+  local database id image mount
+  database=$(jq -r .database <<<"${instance}")
+  id=$(jq -r .id <<<"${instance}")
+  image=$(get_database_resources "${database}" \
+    | jq -er --arg id "${id}" '.["swarm.postgres_service_spec"][$id].spec.TaskTemplate.ContainerSpec.Image') || return 2
+  mount=$(jq -nr --arg source "source=${directory}" '["type=bind", $source, "target=/opt/pgedge/data", "readonly"] | @csv')
+  # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
+  docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
+    --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
+}

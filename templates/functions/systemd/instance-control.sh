@@ -1,0 +1,45 @@
+# Stops and starts the Postgres instances on this host, and reads the WAL of a stopped one.
+
+require_instance_control() {
+  local instance="$1" host="$2"
+  if [[ "${host}" != "${HOST}" ]]; then
+    die 78 "${instance} must be stopped before the old cluster starts, but it is on ${host}" \
+      "start only ${host}, and run there: systemctl disable --now patroni-${instance}. Then add --stopped ${instance}"
+  fi
+}
+
+# Prints the host on which a script can restart an instance.
+get_controlling_host() {
+  local instance_host="$1"
+  echo "${instance_host}"
+}
+
+stop_instance() {
+  local instance="$1"
+  # Change: systemctl disable --now patroni-<instance>
+  run systemctl disable --now "patroni-${instance}"
+}
+
+start_instance() {
+  local instance="$1" host="$2"
+  if [[ "${host}" == "${HOST}" ]]; then
+    # Change: systemctl enable --now patroni-<instance>
+    run systemctl enable --now "patroni-${instance}"
+  else
+    info "Now run on ${host}: systemctl enable --now patroni-${instance}"
+  fi
+}
+
+restart_instance() {
+  local instance="$1"
+  # Change: systemctl restart patroni-<instance>
+  run systemctl restart "patroni-${instance}"
+}
+
+read_wal() {
+  local directory="$2" options=("${@:3}")
+  local version
+  version=$(<"${directory}/pgdata/PG_VERSION") || return 2
+  PATH="/usr/pgsql-${version}/bin:/usr/lib/postgresql/${version}/bin:${PATH}" \
+    with_timeout 30 pg_waldump --path "${directory}/pgdata/pg_wal" "${options[@]}"
+}

@@ -1,0 +1,298 @@
+#!/usr/bin/env bats
+# A restored etcd may predate a failover. Node n1 has a primary and a replica here, and no committed row may be lost.
+load ../scripts/case
+
+# with_replica BUNDLE PRIMARY_HOST REPLICA_HOST builds a healthy cluster that has committed one row.
+with_replica() {
+  WORLD_INTACT=1 build_world "$1"
+  in_world add_replica "$2" "$3"
+  in_world write_to_clusters
+}
+
+lose_quorum() {
+  in_world cause_incident
+  in_world start_instances
+}
+
+# Restores a backup from before a failover. Further arguments go to recover.sh.
+restore_stale_backup() {
+  applied "${bundle}/before/snapshot-on-host-1.sh"
+  in_world fail_over
+  lose_quorum
+  backup=$(compgen -G "$(data_path host-1)/plan-recovery/snapshots/*.tar")
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --from "${backup#"${WORLD}/disk/host-1"}" "$@"
+}
+
+# get_rows HOST [DIRECTORY]
+get_rows() {
+  # shellcheck disable=SC2086  # a pattern
+  paste -sd ' ' "$(data_path "$1" instances/db-1)"/${2:-pgdata}/commits
+}
+
+# assert_primary HOST ROWS
+assert_primary() {
+  pass_time 1
+  assert_equal "$(get_state primary)" "app-n1-${1//-/}"
+  assert_equal "$(get_rows "$1")" "$2"
+}
+
+assert_held() {
+  pass_time 60
+  assert_equal "$(get_state primary)" ''
+  assert [ -e "$(data_path host-1 plan-recovery/holds/app:n1)" ]
+}
+
+finish_recovery() {
+  recovered host-1 'The recovery is finished'
+  assert_line --regexp "app +${1:-ok} +2/2 +1/1 +2/2"
+  refute [ -e "$(data_path host-1 plan-recovery/holds/app:n1)" ]
+}
+
+# bats test_tags=quick
+@test "a stale backup: the old primary returns first, and the one that took over is promoted" {
+  with_replica "${three}" host-2 host-3
+  restore_stale_backup
+  recovered host-2 'Log in to host-3'
+  assert_output --partial 'app:n1 stays read-only until app-n1-host3 on host-3 is back'
+  assert_held
+  reboot_host host-2
+  assert_held
+  recovered host-3 'Log in to host-1'
+  assert_primary host-3 '0 1 2 3 4'
+  finish_recovery
+  assert_equal "$(get_rows host-2)" '0 1 2 3 4'
+}
+
+@test "a stale backup: the instance that took over returns first, and waits too" {
+  with_replica "${three}" host-3 host-2
+  restore_stale_backup
+  recovered host-2 'Log in to host-3'
+  assert_held
+  recovered host-3 'Log in to host-1'
+  assert_primary host-2 '0 1 2 3 4'
+}
+
+@test "a stale backup: the old primary on the recovery host is held before the token window opens" {
+  with_replica "${three}" host-1 host-2
+  set_state more-managers '192.168.104.8:2377 192.168.104.9:2377'
+  restore_stale_backup
+  assert_order 'etcdctl .*put /patroni/app:n1/leader' 'etcd .*0\.0\.0\.0'
+  assert_held
+  recovered host-2 'Log in to host-3'
+  assert_primary host-2 '0 1 2 3 4'
+}
+
+@test "a survivor that was off during a failover holds its old primary" {
+  with_replica "${three}" host-1 host-2
+  switch_off host-1
+  in_world fail_over
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert_held
+  recovered host-2 'Log in to host-3'
+  assert_primary host-2 '0 1 2 3 4'
+}
+
+@test "--hold-promotions holds a primary although the survivor looks current" {
+  with_replica "${three}" host-1 host-2
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --hold-promotions
+  assert_held
+}
+
+@test "a survivor that was cut off unnoticed: the replica that took over is set aside, not rewound" {
+  with_replica "${three}" host-1 host-2
+  cp -a "${WORLD}/state/keys/old" "${WORLD}/tmp/keys"
+  in_world fail_over
+  lose_quorum
+  cp -a "${WORLD}/tmp/keys/." "${WORLD}/state/keys/old"
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-2 'Log in to host-3'
+  assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2 3 4'
+}
+
+@test "with current data, a primary that survived is not held, and its replica rejoins as it is" {
+  with_replica "${three}" host-1 host-2
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert_not_ran 'put /patroni'
+  assert_primary host-1 '0 1'
+  recovered host-2 'Log in to host-3'
+  refute_output --partial set-aside
+  recovered host-3 'Log in to host-1'
+  finish_recovery
+}
+
+@test "with current data, phase 4 promotes the replica of a fenced primary, which later follows it" {
+  with_replica "${three}" host-2 host-1
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert_output --partial 'Promoting app-n1-host1'
+  in_world commit_row
+  assert_primary host-1 '0 1 2'
+  recovered host-2 'Log in to host-3'
+  refute_output --partial set-aside
+  assert_equal "$(get_rows host-2)" '0 1 2'
+}
+
+@test "a row that the fenced primary had not sent is set aside, and verification asks for the repair" {
+  with_replica "${three}" host-2 host-1
+  in_world commit_row unsent
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert_output --partial 'Data loss: Commits that only app-n1-host2 on host-2 has'
+  switch_on host-2
+  pass_time 60
+  assert_equal "$(get_rows host-2)" '0 1 2'
+  recovered host-2 'Log in to host-3'
+  assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2'
+  recovered host-3 'Log in to host-1'
+  finish_recovery REPAIR
+  rm -- "$(here plan-recovery/repairs/app)"
+  finish_recovery
+}
+
+@test "a replica that lacks what the fenced primary had published is not promoted" {
+  with_replica "${three}" host-2 host-1
+  set_state stuck/app-n1-host1 yes
+  in_world commit_row
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert_held
+}
+
+@test "--promote goes on without an absent instance, whose data is set aside when it returns" {
+  with_replica "${three}" host-1 host-2
+  restore_stale_backup
+  assert_output --partial 'To promote without it: bash recover.sh --promote app'
+  refused_with 64 '--promote names ap,' "${three}/if-needed/promote-on-host-1.sh" --promote ap
+  allowed "${three}/if-needed/promote-on-host-1.sh" --promote app
+  assert_output --partial 'Data loss: Commits that only app-n1-host2 on host-2 has will be missing'
+  assert_held
+  applied "${three}/if-needed/promote-on-host-1.sh" --promote app
+  assert_primary host-1 '0 1'
+  recovered host-2 'Log in to host-3'
+  assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2 3 4'
+  assert_equal "$(get_rows host-2)" '0 1'
+}
+
+@test "--gone does not wait for an instance whose disk is lost" {
+  with_replica "${three}" host-1 host-3
+  restore_stale_backup
+  recovered host-2 'Log in to host-3'
+  recover host-1 --yes --gone host-3
+  assert_output --partial 'Promoting app-n1-host1'
+  assert_primary host-1 '0 1'
+}
+
+diverge() {
+  with_replica "$1" host-1 host-2
+  applied "${bundle}/before/snapshot-on-host-1.sh"
+  in_world commit_row unsent
+  in_world fail_over
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --hold-promotions
+  recovered host-2 'Log in to host-3'
+  assert_output --partial 'each of its instances has, or may have, commits that another lacks'
+  assert_output --partial 'bash recover.sh --promote app-n1-host2'
+  assert_held
+}
+
+@test "instances that both have commits of their own stay held until the operator names one" {
+  diverge "${three}"
+  recovered host-3 'Log in to host-1'
+  recover host-1 --yes
+  assert_ended 75
+  assert_line --regexp 'app +BROKEN .* n1 is held without a primary'
+  recover host-1 --yes --promote app
+  assert_ended 75
+  assert_held
+  recovered host-1 'The recovery is finished' --promote app-n1-host2
+  assert_line --regexp 'app +REPAIR '
+  assert_primary host-2 '0 1 3 4 5'
+  assert_equal "$(get_rows host-1 'pgdata.set-aside-*')" '0 1 2'
+}
+
+@test "on systemd, the instance that loses is stopped from its own host" {
+  compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
+  diverge three-on-systemd
+  recover host-1 --yes --promote app-n1-host1
+  assert_ended 75
+  assert_output --partial 'run on host-2: bash recover.sh --promote app-n1-host1'
+  recovered host-2 'Log in to' --promote app-n1-host1
+  assert_primary host-1 '0 1 2'
+  assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 3 4 5'
+}
+
+@test "an instance that runs but does not answer is waited for, and then reported" {
+  with_replica "${three}" host-1 host-2
+  restore_stale_backup
+  set_state host/host-2/mute-postgres yes
+  : >"${WORLD}/oversleep"
+  recovered host-2 'Log in to host-3'
+  assert_output --partial 'because app-n1-host2 on host-2 has not answered'
+  assert_held
+}
+
+@test "the hold of a node that has been removed is dropped" {
+  with_replica "${three}" host-2 host-3
+  restore_stale_backup
+  rm -- "${WORLD}"/state/instance/app-n1-*
+  applied "${three}/if-needed/promote-on-host-1.sh"
+  assert_ran 'etcdctl .*del /patroni/app:n1/leader'
+  already_done "${three}/if-needed/promote-on-host-1.sh"
+}
+
+# promote_replica BUNDLE: the replica on host-1 is promoted, and commits a row that the old primary lacks.
+promote_replica() {
+  with_replica "$1" host-2 host-1
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  in_world commit_row
+}
+
+@test "after a rollback, the old primary is not promoted over the one that took over" {
+  promote_replica "${three}"
+  applied "${undo}" --drop-writes-since-restore
+  assert_output --partial 'the original etcd data could promote app-n1-host2'
+  switch_on host-2
+  for host in host-1 host-2; do
+    run on_machine host-1 -c "DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/nonexistent \
+      docker service scale --detach control-plane_${host}=1"
+  done
+  settle
+  recovered host-1 'The rollback is finished'
+  assert_primary host-1 '0 1 2'
+  assert_equal "$(get_rows host-2)" '0 1 2'
+}
+
+@test "on systemd, a rollback refuses until the old primary is known to be stopped" {
+  compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
+  promote_replica three-on-systemd
+  refused_with 78 'app-n1-host2 must be stopped' "${bundle}/undo/undo-on-host-1.sh" --drop-writes-since-restore
+  assert_fix 'systemctl disable --now patroni-app-n1-host2'
+  applied "${bundle}/undo/undo-on-host-1.sh" --drop-writes-since-restore --stopped app-n1-host2
+  assert [ -e "$(data_path host-1 plan-recovery/holds/app:n1)" ]
+}
+
+@test "on systemd, a rollback stops an outdated instance on its own host, and the next recovery starts it" {
+  compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
+  with_replica three-on-systemd host-1 host-2
+  restore_stale_backup
+  switch_on host-2
+  applied "${bundle}/if-needed/promote-on-host-1.sh"
+  applied "${bundle}/undo/undo-on-host-1.sh" --drop-writes-since-restore
+  assert_ran 'systemctl disable --now patroni-app-n1-host1'
+  switch_off host-2
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert_ran 'systemctl enable --now patroni-app-n1-host1'
+  assert_held
+}
+
+@test "a rollback leaves the instances alone if the primary has not changed" {
+  with_replica "${three}" host-1 host-2
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  applied "${undo}" --drop-writes-since-restore
+  assert_not_ran 'service scale .*postgres'
+}
