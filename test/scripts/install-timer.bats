@@ -16,7 +16,7 @@ units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\
   allowed "${install}"
   assert_equal "$(units)" ''
   applied "${install}"
-  assert_equal "$(units)" $'plan-acme-host-1-rehearse.timer 644\nplan-acme-host-1-snapshot.timer 644\nplan-acme-host-1@.service 644'
+  assert_equal "$(units)" $'plan-acme-host-1-rehearse.timer 644\nplan-acme-host-1-snapshot.timer 644\nplan-acme-host-1-watch.service 644\nplan-acme-host-1-watch.timer 644\nplan-acme-host-1@.service 644'
   assert_order 'systemctl daemon-reload' 'systemctl enable --now plan-acme-host-1-snapshot.timer plan-acme-host-1-rehearse.timer'
   for kind in snapshot rehearse; do
     assert_file_contains "${WORLD}/disk/host-1/etc/systemd/system/plan-acme-host-1-${kind}.timer" \

@@ -22,7 +22,7 @@ require_writable_unit_directory() {
 
 require_timer_scripts() {
   local script
-  for script in "${SELF%/*}/"{snapshot,rehearse}"-on-${HOST}.sh"; do
+  for script in "${SELF%/*}/"{snapshot,rehearse}"-on-${HOST}.sh" "${SELF%/*}/watch.sh"; do
     if [[ ! -s "${script}" ]]; then die 78 "${script} is missing" 'copy the whole bundle again'; fi
   done
 }
