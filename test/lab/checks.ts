@@ -3,6 +3,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { verifyListedChanges } from '../changes/lab.ts';
 import {
   type Baseline,
   databasesOf,
@@ -26,7 +27,7 @@ import {
 } from './cluster.ts';
 import { rootOf } from './machines.ts';
 import { changesOf, type Operator, recoveryHostOf, runScript, scriptOf } from './operator.ts';
-import { linesWith, type Recording } from './recorder.ts';
+import { linesWith, type Recording, startsOn } from './recorder.ts';
 
 /** The differences from the original cluster that a scenario expects at its end. */
 export type Expectation = {
@@ -331,4 +332,21 @@ export function verifyNoSecretShown(
   if (recording.lost > 0) throw new Error(`${recording.lost} program starts were not reported`);
   const { execs, read } = recording;
   return `no secret in the arguments of ${read} program starts (of ${execs} reported)`;
+}
+
+/** Every change to Docker, etcd and the API is listed in the header of a script that ran. */
+export async function verifyChangesListed(
+  { cluster, bundle, runs }: Operator,
+  recording: Recording,
+): Promise<Proof> {
+  const starts = await startsOn(
+    recording,
+    cluster.hosts.map(({ machine }) => machine),
+  );
+  const directory = join(bundle.directory, bundle.subdirectory ?? '');
+  return verifyListedChanges(
+    directory,
+    runs.map(({ path }) => path),
+    starts,
+  );
 }

@@ -3,6 +3,7 @@
 import { spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { type Machine, rootOf } from './machines.ts';
 import { recordProcess, type State } from './state.ts';
 
 /** What was started while a recorder ran. */
@@ -13,7 +14,7 @@ export type Recording = {
   readonly read: number;
   /** How often the kernel dropped events; more than 0 means the recording is incomplete. */
   readonly lost: number;
-  /** One line per start: its arguments as JSON. */
+  /** One line per start: its machine's id and its arguments, as JSON. */
   readonly lines: readonly string[];
 };
 
@@ -57,4 +58,21 @@ export async function startRecorder(
 /** The lines that contain a secret. Every scenario expects none. */
 export function linesWith(recording: Recording, secrets: readonly string[]): readonly string[] {
   return recording.lines.filter((line) => secrets.some((secret) => line.includes(secret)));
+}
+
+/** The arguments, as JSON, of the programs that started on these machines. Other lanes have their own. */
+export async function startsOn(
+  recording: Recording,
+  machines: readonly Machine[],
+): Promise<readonly string[]> {
+  const files = machines.map((machine) =>
+    readFile(join(rootOf(machine), 'etc/machine-id'), 'utf8'),
+  );
+  const ids = (await Promise.all(files)).map((id) => id.trim());
+  return recording.lines
+    .map(
+      (line) => JSON.parse(line) as { readonly machine: string; readonly argv: readonly string[] },
+    )
+    .filter(({ machine }) => ids.includes(machine))
+    .map(({ argv }) => JSON.stringify(argv));
 }

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Baseline, dataFiles, type FileMark, pulse, takeBaseline } from './baseline.ts';
 import {
   type Expectation,
+  verifyChangesListed,
   verifyLoss,
   verifyNoSecretShown,
   verifyRecovered,
@@ -295,7 +296,9 @@ export async function recover(
     proofs.push(verifyLoss(operator, baseline, expected));
     proofs.push(verifyRevisions(beats, baseline));
     proofs.push(await verifySecondRuns(operator));
-    proofs.push(verifyNoSecretShown(operator, baseline, await recorder.stop()));
+    const recording = await recorder.stop();
+    proofs.push(verifyNoSecretShown(operator, baseline, recording));
+    proofs.push(await verifyChangesListed(operator, recording));
     return { ...counted, operator, proofs, firstWrite, api };
   } finally {
     await watch.stop();

@@ -8,8 +8,11 @@ import type { Incident } from './operator.ts';
 
 const password = 'lab';
 
-/** Node n1 has a replica, so Patroni demotes its primary when etcd loses quorum. */
-export async function createDatabase({ cluster, servers: [first] }: Incident): Promise<void> {
+/** Creates the database `shop`. The first host of a node starts as its primary. */
+export async function createDatabase(
+  { cluster, servers: [first] }: Incident,
+  nodes: readonly { readonly name: string; readonly host_ids: readonly string[] }[],
+): Promise<void> {
   assert(
     postgresPrefix !== undefined && process.env.PLAN_LAB_CONTROL_PLANE !== undefined,
     'this scenario needs PLAN_LAB_CONTROL_PLANE and PLAN_LAB_POSTGRES',
@@ -22,10 +25,7 @@ export async function createDatabase({ cluster, servers: [first] }: Incident): P
       { username: 'admin', password, db_owner: true, attributes: ['LOGIN', 'SUPERUSER'] },
     ],
     postgresql_conf: { shared_buffers: '32MB' },
-    nodes: [
-      { name: 'n1', host_ids: ['host-1', 'host-2'] },
-      { name: 'n2', host_ids: ['host-3'] },
-    ],
+    nodes,
   };
   await mustAnswer(cluster, first, 'POST', '/v1/databases', [200], { id: 'shop', spec });
   await until('the database', 400, async () => {

@@ -3,7 +3,9 @@
 import assert from 'node:assert/strict';
 import { copyFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { ask, etcdctl, type Host, hostOf, membersOf, waitHealthy } from '../cluster.ts';
+import { findTable } from '../database-table.ts';
 import { attempt, copyIn, powerCut, rootOf, run, until } from '../machines.ts';
 import { type ClusterOptions, enableControlPlane, replaceHost } from './cluster.ts';
 import { createDatabase, runSql } from './database.ts';
@@ -35,6 +37,7 @@ export const scenarios: readonly Scenario[] = [
   { name: 'power-cuts', distribution: 'debian', run: cutPowerInEveryPhase },
   { name: 'undo', distribution: 'debian', run: rollBack },
   { name: 'database', distribution: 'rhel', run: recoverWithDatabase },
+  { name: 'stale-backup', distribution: 'debian', run: restoreBackupFromBeforeFailover },
 ];
 
 const fenced = '--fenced host-2,host-3';
@@ -239,7 +242,11 @@ async function recoverWithDatabase(incident: Incident): Promise<void> {
   const [survivor, ...lost] = incident.servers;
   const insert = () => runSql(survivor, 'insert into orders values (gen_random_uuid())');
   const countRows = (host: Host) => runSql(host, 'select count(*) from orders');
-  await createDatabase(incident);
+  // Node n1 has a replica, so Patroni demotes its primary when etcd loses quorum.
+  await createDatabase(incident, [
+    { name: 'n1', host_ids: ['host-1', 'host-2'] },
+    { name: 'n2', host_ids: ['host-3'] },
+  ]);
   await runSql(survivor, 'create table orders (id uuid primary key)');
   assert.notEqual(await insert(), null);
   await installTimers(incident);
@@ -260,4 +267,35 @@ async function recoverWithDatabase(incident: Incident): Promise<void> {
     await until(`the rows on ${host.id}`, 60, async () => (await countRows(host)) === rows || null);
   }
   incident.note(`the replica and the second Spock node have all ${rows} rows`);
+}
+
+/** The old primary returns first, without the rows that its successor committed. */
+async function restoreBackupFromBeforeFailover(incident: Incident): Promise<void> {
+  const { servers, note } = incident;
+  const [survivor, stale, newest] = servers;
+  const isReplica = (host: Host) => runSql(host, 'select pg_is_in_recovery()');
+  const countRows = (host: Host) => runSql(host, 'select count(*) from orders');
+  await createDatabase(incident, [{ name: 'n1', host_ids: [stale.id, newest.id] }]);
+  await runSql(stale, 'create table orders (id int primary key)');
+  await until('the table on the replica', 60, () => countRows(newest));
+  const output = await runScript(incident, survivor, 'before/snapshot-on-host-1.sh --apply');
+  const backup = /Saved: (\S+)/u.exec(output)?.[1] ?? assert.fail(output);
+  await powerCut(stale.machine);
+  await until('a commit after the failover', 120, () =>
+    runSql(newest, 'insert into orders select generate_series(1, 50000)'),
+  );
+  await loseQuorum(incident);
+
+  await runScript(incident, survivor, `${recover} --from ${backup}`);
+  await bringBack(incident, [stale]);
+  await until('the old primary to serve reads', 120, () => isReplica(stale));
+  await sleep(20_000); // two of Patroni's loops
+  assert.equal(await isReplica(stale), 't', 'the old primary has promoted itself');
+  note(`${stale.id} is held, and serves reads`);
+  await bringBack(incident, [newest]);
+  const report = await runScript(incident, survivor, 'recover.sh --yes');
+  assert.match(report, /shop +ok +1\/1 +1\/1/u);
+  assert.deepEqual([await countRows(stale), await countRows(newest)], ['50000', '50000']);
+  note(['both instances have all 50000 rows', ...findTable(report)].join('\n'));
+  await assertRecovered(incident);
 }

@@ -5,9 +5,10 @@
 //
 // Usage: exec-recorder FILE
 //
-// Each line of FILE is a program's arguments as one JSON array. The last line, `{"execs":N,"read":M,
-// "lost":L}`, says how many starts were reported, how many of them could still be read (a process may be
-// gone within microseconds), and how often the kernel had to drop events.
+// Each line of FILE is `{"machine":ID,"argv":[...]}`, where ID is the /etc/machine-id that the program
+// sees, if any. The last line, `{"execs":N,"read":M,"lost":L}`, says how many starts were reported, how
+// many of them could still be read (a process may be gone within microseconds), and how often the kernel
+// had to drop events.
 package main
 
 import (
@@ -35,6 +36,11 @@ const (
 	connectorBytes   = 20 // cn_msg
 	soRcvbufForce    = 33
 )
+
+type start struct {
+	Machine string   `json:"machine"`
+	Argv    []string `json:"argv"`
+}
 
 type tally struct {
 	Execs int64 `json:"execs"`
@@ -142,7 +148,11 @@ func record(socket int, out *bufio.Writer, last *atomic.Int64) (tally, error) {
 			continue
 		}
 		told.Read++
-		line, _ := json.Marshal(strings.Split(strings.TrimSuffix(string(raw), "\x00"), "\x00"))
+		machine, _ := os.ReadFile(fmt.Sprintf("/proc/%d/root/etc/machine-id", pid))
+		line, _ := json.Marshal(start{
+			Machine: strings.TrimSpace(string(machine)),
+			Argv:    strings.Split(strings.TrimSuffix(string(raw), "\x00"), "\x00"),
+		})
 		if _, err := fmt.Fprintln(out, string(line)); err != nil {
 			return told, err
 		}
