@@ -200,11 +200,11 @@ async function cutPowerInEveryPhase(incident: Incident): Promise<void> {
   await loseQuorum(incident);
   // Each attempt is cut off as soon as it prints this, so it gets a little further than the last.
   const cuts = [
-    { at: '1.1, 1.2 Save', unitAfterBoot: 'active' },
+    { at: 'Save and verify a snapshot', unitAfterBoot: 'active' },
     { at: 'run: systemctl kill', unitAfterBoot: 'inactive' },
-    { at: '2.3, 2.4 Restore', unitAfterBoot: 'inactive' },
+    { at: 'Restore revision', unitAfterBoot: 'inactive' },
     { at: '/before/etcd', unitAfterBoot: 'inactive' },
-    { at: '3.2 Give', unitAfterBoot: 'inactive' },
+    { at: 'Give running databases', unitAfterBoot: 'inactive' },
     { at: 'run: systemctl start', unitAfterBoot: 'active' },
   ];
   for (const { at, unitAfterBoot } of cuts) {
@@ -218,7 +218,7 @@ async function cutPowerInEveryPhase(incident: Incident): Promise<void> {
   }
   await runScript(incident, survivor, recover);
   await bootMachine(lost[0].machine);
-  await cutPowerDuring(incident, lost[0], 'recover.sh --yes', '6.1c Start');
+  await cutPowerDuring(incident, lost[0], 'recover.sh --yes', 'which joins through');
   await bringBack(incident, lost);
   await verifyRecovery(incident);
 }
