@@ -64,6 +64,8 @@ export type Cluster = {
   readonly environment: Readonly<Record<string, string>>;
   /** Swarm node ids by host id, as pinned in the owner's stack file. */
   readonly nodeIds: ReadonlyMap<string, string>;
+  /** The stand-in's databases that are only records, without a Postgres to query. */
+  readonly recordOnlyDatabases: Set<string>;
   /** Runs after the first boot of each machine, including replacements. */
   readonly provision: (host: Host) => Promise<void>;
 };
@@ -111,7 +113,16 @@ export async function createCluster(
   }
   const { environment = {}, provision = async () => {} } = options;
   const nodeIds = new Map<string, string>();
-  const cluster = { network, hosts, extras, controlPlane, environment, nodeIds, provision };
+  const cluster = {
+    network,
+    hosts,
+    extras,
+    controlPlane,
+    environment,
+    nodeIds,
+    recordOnlyDatabases: new Set<string>(),
+    provision,
+  };
   await Promise.all([...hosts.map((host) => bootHost(cluster, host)), ...extras.map(powerOn)]);
   const [first, ...others] = hosts;
   if (first === undefined) throw new Error('a cluster needs a host');

@@ -14,6 +14,7 @@ export function createDatabase(
   hostIds: readonly string[],
 ): Promise<void> {
   const nodes = hostIds.map((host, index) => ({ name: `n${index + 1}`, host_ids: [host] }));
+  if (cluster.controlPlane.name === 'stand-in') cluster.recordOnlyDatabases.add(id);
   return createDatabaseWithNodes(cluster, id, nodes);
 }
 

@@ -200,14 +200,23 @@ export async function runScript(
   options: readonly string[],
   wanted: readonly number[] = [0],
 ): Promise<ScriptRun> {
-  const host = hostOf(operator.cluster, scriptAt(operator.bundle, path).host);
+  const script = scriptAt(operator.bundle, path);
+  const host = hostOf(operator.cluster, script.host);
   const file = join(operator.bundle.subdirectory ?? '', path);
+  const skip = script.role === 'verify' ? skipRecordOnlyDatabases(operator.cluster) : [];
   // With --verbose, the output lists every change: see changesOf.
-  const ran = { ...(await runOnHost(operator, host, file, [...options, '--verbose'])), path };
+  const ran = {
+    ...(await runOnHost(operator, host, file, [...options, ...skip, '--verbose'])),
+    path,
+  };
   operator.runs.push(ran);
   if (!wanted.includes(ran.status)) throw new Error(describeFailure(ran));
   return ran;
 }
+
+/** The option that the scripts advise for a database that they cannot query. */
+export const skipRecordOnlyDatabases = ({ recordOnlyDatabases }: Cluster): readonly string[] =>
+  recordOnlyDatabases.size === 0 ? [] : ['--skip-verification', [...recordOnlyDatabases].join()];
 
 /** Logs in to a host, runs a file of the bundle, and saves the transcript. */
 export async function runOnHost(

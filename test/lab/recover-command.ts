@@ -14,6 +14,7 @@ import {
   type Story,
   scriptAt,
   scriptOf,
+  skipRecordOnlyDatabases,
 } from './operator.ts';
 
 /** Where to log in next, and the options to add there. */
@@ -98,7 +99,8 @@ export async function runRecover(
 ): Promise<ScriptRun> {
   const host = hostOf(operator.cluster, hostId);
   const offset = (await readRecoveryLog(host)).length;
-  const ran = await runOnHost(operator, host, 'recover.sh', ['--yes', ...options]);
+  const skip = skipRecordOnlyDatabases(operator.cluster);
+  const ran = await runOnHost(operator, host, 'recover.sh', ['--yes', ...options, ...skip]);
   const log = (await readRecoveryLog(host)).slice(offset);
   for (const { path } of operator.bundle.scripts) {
     if (log.includes(`  ${basename(path)}  All checks passed`))

@@ -112,6 +112,7 @@ async function rollbackFollowsPromotion(incident: Incident): Promise<void> {
   await returnHosts(stage, cluster, twoOfThree);
   for (const host of cluster.hosts) await type('host-1', start.replaceAll('host-1', host.id));
   await waitHealthy(cluster, hostOf(cluster, 'host-1'));
+  assert.match(await type('host-1', recover), /The rollback is finished/u);
   await verifyBulkRows(incident);
 }
 

@@ -62,6 +62,7 @@ export async function createSystemdCluster(
     extras: [],
     environment: {},
     nodeIds: new Map(),
+    recordOnlyDatabases: new Set<string>(),
     provision: async () => {},
   };
   const cluster = { ...options, binary, network, hosts, controlPlane, ...swarmSettings };
