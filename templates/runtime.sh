@@ -5,6 +5,8 @@ step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
     show_changes "${SELF}" "$1"
