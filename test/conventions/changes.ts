@@ -5,7 +5,7 @@ import type { Change } from '../../compiler/emit/changes/list.ts';
 
 /** Builtins and programs that change nothing. */
 const readOnlyCommands = new Set(
-  `[ : break cd compgen continue declare echo exec exit export false kill local mapfile printf read readonly return set
+  `[ : break cd compgen continue declare echo exec exit export false jobs kill local mapfile printf read readonly return set
   shift shopt trap true type umask unset wait
   awk base64 cat cmp comm cut date df diff dpkg-query du flock getent grep gzip head jq mountpoint od openssl paste realpath
   sha256sum sleep sort stat tail tr uname wc`.split(/\s+/u),
@@ -36,7 +36,7 @@ const wrappers =
 
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
-  /^(step|poll_until|clean_up): \$/u, // the function is judged where it is named
+  /^(step|poll_until|start_job|clean_up): \$/u, // the function is judged where it is named
   /^log: > \$\{LOG_FILE/u,
   /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
   /^stream_snapshot: \$\{extract/u, // tar, to standard output
@@ -44,9 +44,10 @@ const harmless = [
   /^read_wal: docker_once run --rm --network none /u, // pg_waldump, on a read-only mount
   // These write below SCRATCH, which is in memory.
   /^main: mktemp -d \/dev\/shm\//u,
-  /^(enter_data_dir|load_backup|open_backup|load_databases): mkdir (-p )?-- \$\{directory\}$/u,
+  /^(enter_data_dir|load_backup|open_backup|load_databases?|plan_restoration): mkdir (-p )?-- \$\{directory\}$/u,
   /^(open_archive|unpack_manifest): (tar -xf \S+ -C \$\{directory\} |rm -- \$\{archive_head\}$)/u,
-  /^(open_snapshot|write_manifest|load_databases|plan_\w+|compare_survivors): > (\$\{directory\}\/|manifest)/u,
+  /^(open_snapshot|write_manifest|load_databases?|plan_\w+|compare_survivors): > (\$\{directory\}\/|manifest)/u,
+  /^(edit_removal_record|update_database|take_first_backups): > \$\{directory\}\/\w+\.json$/u,
   /^(read_archive_head|collect_stack_file): > \$\{target\}$/u,
   /: > \$\{(samples|response|task)_file\}$/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
