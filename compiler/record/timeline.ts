@@ -144,8 +144,8 @@ export function formatTimeline({ runs: allRuns, losses, confirmations }: Timelin
       ? []
       : [`- Not shown: ${pluralize(omitted, 'run')} of the backup, rehearsal and timer scripts`]),
     '',
-    '| Started | Host | Script | Result | Seconds | Changes | Login UID | Arguments |',
-    '|---|---|---|---|---|---|---|---|',
+    '| Started | Host | Script | Result | Seconds | Changes | Arguments |',
+    '|---|---|---|---|---|---|---|',
     ...runs.map((run) =>
       row([
         run.began,
@@ -154,7 +154,6 @@ export function formatTimeline({ runs: allRuns, losses, confirmations }: Timelin
         formatResult(run),
         number(run.seconds),
         number(run.changes),
-        run.login ?? '-',
         run.arguments.join(' '),
       ]),
     ),

@@ -15,8 +15,3 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
-
-join_with_commas() {
-  local IFS=','
-  printf '%s\n' "$*"
-}

@@ -117,9 +117,9 @@ describe('the timeline', () => {
     );
     expect(text).toContain('- Plan acme-host-1, incident 1\n');
     expect(text).toContain('3 runs in 2 sessions');
-    expect(text).toContain('| done | 40 | 7 | 1000 | --apply |');
-    expect(text).toContain('| interrupted | - | - | 1000 | --also a\\|\\`b |');
-    expect(text).toContain('| exit status 78 in step 6.1a | 40 | 7 | - | --apply |');
+    expect(text).toContain('| done | 40 | 7 | --apply |');
+    expect(text).toContain('| interrupted | - | - | --also a\\|\\`b |');
+    expect(text).toContain('| exit status 78 in step 6.1a | 40 | 7 | --apply |');
   });
 });
 
