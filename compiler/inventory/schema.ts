@@ -422,7 +422,7 @@ export const recoveryObject = strict({
     .default('rolling')
     .meta({
       description:
-        'How phase 8 restarts the Control Plane: one host at a time, all at once, or not at all.',
+        'How the verify script restarts the Control Plane on Swarm: one host at a time, all at once, or only the servers that were held.',
       examples: ['rolling'],
     }),
   owner: z

@@ -221,7 +221,7 @@ test('every heading, checkbox, field, diagram and table has an accessible name',
   const wanted = [
     'heading "Runbook: recover cluster acme on host-1" [level=1]',
     'navigation "Contents"',
-    'heading "Step 2: on host-2 (192.168.104.2)" [level=3]',
+    'heading "On host-2 (192.168.104.2)" [level=3]',
     'checkbox "05-reattach-on-host-2.sh: ',
     'textbox "Initials:"',
     'textbox "Time:"',

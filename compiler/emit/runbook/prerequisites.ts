@@ -10,7 +10,9 @@ export function listRequirements({ tools = [], cluster, recovery }: Plan): reado
   const jq = bundled.has('jq') ? '' : 'jq 1.6 or later, ';
   const age = before.recipients.length > 0 && !bundled.has('age') ? 'age, ' : '';
   const requirements: Inline[] = [
-    [`bash 4.4 or later, ${jq}${age}curl, openssl, tar and coreutils`],
+    [
+      `bash 4.4 or later, ${jq}${age}curl, openssl, tar, gzip, awk, coreutils, iproute2, flock and getent`,
+    ],
     cluster.orchestrator === 'swarm'
       ? [
           'Docker Engine 20.10 or later, and the Control Plane and Postgres images or their registry',
@@ -34,17 +36,19 @@ export function listRequirements({ tools = [], cluster, recovery }: Plan): reado
 }
 
 /** Lists the consequences of the inventory's non-default options. */
-export function listCaveats({ recovery }: Plan) {
+export function listCaveats({ cluster, recovery }: Plan) {
+  // With systemd, the verify script never restarts a host.
+  const restart = cluster.orchestrator === 'swarm' ? recovery.restart : null;
   return [
     {
       applies: recovery.rewriteMembership === 'skip',
       title: 'The trial start of etcd is skipped.',
-      text: 'You will not know whether the restored data starts until phase 4.',
+      text: 'You will not know whether the restored data starts until script 04.',
     },
     {
       applies: recovery.tokenWindow === 0,
       title: 'Old etcd auth tokens are not invalidated.',
-      text: 'Surviving databases and client hosts keep using them and stay read-only: restart them after phase 4.',
+      text: 'Surviving databases and client hosts keep using them and stay read-only: restart them after script 04.',
     },
     {
       applies: recovery.revisionBump === null,
@@ -57,13 +61,13 @@ export function listCaveats({ recovery }: Plan) {
       text: 'This irreversibly drops its nodes from every database and stops its Postgres. Re-add the nodes afterwards.',
     },
     {
-      applies: recovery.restart === 'all-at-once',
-      title: 'Phase 8 restarts all hosts at once.',
+      applies: restart === 'all-at-once',
+      title: 'The verify script restarts all hosts at once.',
       text: 'The API is down during the restart.',
     },
     {
-      applies: recovery.restart === 'none',
-      title: 'Phase 8 restarts nothing.',
+      applies: restart === 'none',
+      title: 'The verify script restarts only the servers that script 04 has held.',
       text: 'Client hosts may keep using the etcd endpoints from before the incident.',
     },
   ].filter(({ applies }) => applies);

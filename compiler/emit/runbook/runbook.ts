@@ -58,7 +58,7 @@ export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
     },
     fencedHosts: servers.filter(({ id }) => id !== recovery.host).map(describeFencing),
     caveats: listCaveats(plan),
-    steps: groupSteps(plan, summaries),
+    logins: groupByLogin(plan, summaries),
     removals: cluster.hosts.flatMap(({ id }) => listRemovalScripts(id, findScripts)),
     first: scripts[0]?.path ?? '',
     cronJobs: Object.entries(common.systemd ? {} : backupView(plan).backup.cron).map(
@@ -164,8 +164,8 @@ function listRemovalScripts(id: string, findScripts: FindScripts) {
   }));
 }
 
-/** Groups consecutive scripts on the same host: one step is one SSH session. */
-function groupSteps(plan: Plan, summaries: ScriptSummaries) {
+/** Groups consecutive scripts on the same host. */
+function groupByLogin(plan: Plan, summaries: ScriptSummaries) {
   const { scripts, cluster, recovery } = plan;
   const hosts = new Map(cluster.hosts.map((host) => [host.id, host]));
   const groups: { id: string; scripts: Script[] }[] = [];
@@ -173,8 +173,7 @@ function groupSteps(plan: Plan, summaries: ScriptSummaries) {
     if (groups.at(-1)?.id !== script.host) groups.push({ id: script.host, scripts: [] });
     groups.at(-1)?.scripts.push(script);
   }
-  return groups.map(({ id, scripts: group }, index) => ({
-    number: index + 1,
+  return groups.map(({ id, scripts: group }) => ({
     host: id,
     address: hosts.get(id)?.addresses[0] ?? '',
     preparation: id === recovery.host ? '' : describePreparation(hosts.get(id)?.state ?? null),
@@ -194,7 +193,7 @@ function groupSteps(plan: Plan, summaries: ScriptSummaries) {
 function describePreparation(state: Host['state']): string {
   if (state === 'alive') return '';
   if (state === 'replaced') return 'Set up and connect the new machine first. ';
-  return 'Power it on or reconnect it first. Skip this step if it never returns. ';
+  return 'Power it on or reconnect it first. Skip this if it never returns. ';
 }
 
 /** Typical durations in the lab. */
@@ -202,7 +201,7 @@ function estimateDuration(
   role: Role,
   { cluster, recovery: { tokenWindow, restart } }: Plan,
 ): string {
-  if (role === 'rewrite' && tokenWindow > 0) return `${tokenWindow + 2} to ${tokenWindow + 10} s`;
+  if (role === 'rewrite' && tokenWindow > 0) return `Up to ${tokenWindow + 10} s`;
   if (role === 'prepare') return '5 to 30 s, plus 10 s per GiB';
   // On Swarm, phase 1 has already restored the snapshot.
   if (role === 'restore' && cluster.orchestrator === 'swarm') return 'A few seconds';

@@ -10,10 +10,11 @@ const declared: World = { servers: ['alive', 'returning', 'returning'] };
 
 test('a bundle has the plan, inventory, runbook and scripts, with the checksums last', () => {
   const files = [...emitBundle([planOf(declared)], inventoryText(declared), templates)];
-  expect(files.map(({ path }) => path)).toEqual([
+  const paths = files.map(({ path }) => path).filter((path) => !path.startsWith('manual/'));
+  expect(paths).toEqual([
     ...['plan.json', 'inventory.json'],
     ...planOf(declared).scripts.map(({ path }) => path),
-    ...['recover.sh', 'triage.sh', 'before/watch.sh', 'before/alerts.yml'],
+    ...['recover.sh', 'set-up.sh', 'triage.sh', 'before/watch.sh', 'before/alerts.yml'],
     ...['RUNBOOK.md', 'RUNBOOK.html', 'REVIEW.md', 'review.sh'],
     'SHA256SUMS',
   ]);
@@ -40,6 +41,7 @@ test('a pre-incident bundle has a complete bundle for each candidate host', () =
     'README.md',
     'inventory.json',
     'recover.sh',
+    'set-up.sh',
     'triage.sh',
     'REVIEW.md',
     'review.sh',

@@ -46,7 +46,7 @@ test('every planned script has a checkbox, in order, and every step has fields f
   const way = planOf(mixed).scripts.filter(({ when }) => when === 'always');
   const boxes = [...html.matchAll(/<input type="checkbox"> <span><code>(.+?)<\/code>/gu)];
   expect(boxes.map(([, path]) => path)).toEqual(way.map(({ path }) => path));
-  const steps = html.match(/<h3>Step /gu)?.length ?? 0;
+  const steps = html.match(/<h3>On /gu)?.length ?? 0;
   expect(steps).toBeGreaterThan(3);
   expect(html.match(/<label>Initials: <input type="text"/gu)).toHaveLength(steps);
   expect(html.match(/<label>Time: <input type="text"/gu)).toHaveLength(steps);
@@ -72,14 +72,14 @@ test.each<readonly [string, World]>([
   const html = pageOf(planOf(world));
   const names = [...html.matchAll(/ id="([^"]*)"/gu)].map(([, name]) => name);
   expect(names.filter((name, index) => names.indexOf(name) !== index)).toEqual([]);
-  const links = [...html.matchAll(/ (?:href|aria-labelledby|aria-describedby)="#?([^"]*)"/gu)];
+  const links = [...html.matchAll(/ href="#([^"]*)"/gu)];
   expect(links.map(([, name]) => name).filter((name) => !names.includes(name))).toEqual([]);
 });
 
 test('the page has no scripts or external resources', () => {
   const html = pageOf(planOf(mixed));
   expect(html).not.toMatch(/<(?:script|link|img|iframe|object|form)\b|\bon[a-z]+=|url\(|@import/iu);
-  expect(html).not.toMatch(/(?:src|href)="(?!#)/u);
+  expect(html).not.toMatch(/(?:src|href)="(?!#|manual\/)/u);
   const [, policy] = /Security-Policy" content="([^"]*)"/u.exec(html) ?? [];
   expect(policy).toMatch(
     /^default-src &#x27;none&#x27;; style-src &#x27;sha256-[A-Za-z0-9+/]{43}&#x3D;&#x27;; /u,

@@ -28,9 +28,20 @@ function renderRunbook(plan: Plan): string {
 test('the warning and the two commands come first, in the runbook and the README', () => {
   const readme = emitChoice(buildPlans(inventoryOf({ servers: ['-', '-', '-'] })), templates);
   for (const text of [runbook(mixed), readme]) {
-    const firstScreen = text.split('\n').slice(0, 20).join('\n');
+    const firstScreen = text.split('\n').slice(0, 25).join('\n');
     expect(firstScreen).toMatch(/split brain.*^bash triage\.sh$.*^bash recover\.sh$/msu);
   }
+});
+
+test('the fencing checkboxes come before the command that needs them', () => {
+  const text = runbook(mixed);
+  expect(text.lastIndexOf('keep it off or disconnected')).toBeLessThan(
+    text.indexOf('\nbash recover.sh\n'),
+  );
+});
+
+test('the only numbers are those of the scripts', () => {
+  expect(runbook(mixed).match(/\b(?:step \d|phases? [5-8]).*/giu)).toBeNull();
 });
 
 test.each([
@@ -57,7 +68,8 @@ test('a systemd bundle explains the start guard and never mentions Docker', () =
   const plan: Plan = { ...base, cluster: { ...base.cluster, orchestrator: 'systemd' } };
   const text = renderRunbook(plan);
   expect(text).toMatch(/network partition.*start guard.*Without the guard/su);
-  const monitoring = emitTriage(plan, templates).map((file) => file.text);
+  // The jq programs of triage.sh serve both orchestrators.
+  const monitoring = emitTriage(plan, templates).map((file) => file.text.replace(templates.evidence.trimEnd(), ''));
   const all = [text, emitChoice([plan], templates), ...monitoring].join('\n');
   expect(all.match(/^.*(?:docker|swarm|container|stack file).*$/gimu)).toBeNull();
 });
@@ -77,7 +89,7 @@ test('every planned script has a checkbox, in order, under its host', () => {
   const boxes = [...text.matchAll(/^- \[ \] `(.+?)`: /gmu)].map(([, path]) => path);
   expect(boxes).toEqual(way.map(({ path }) => path));
   expect(text).toMatch(
-    /^### Step 2: on s-2 \(10\.0\.1\.2\)\n\nPower it on.*\n\n- \[ \] `05-reattach-on-s-2\.sh`: .*\. 20 s to 1 min\.$/mu,
+    /^### On s-2 \(10\.0\.1\.2\)\n\nPower it on.*\n\n- \[ \] `05-reattach-on-s-2\.sh`: .*\. 20 s to 1 min\.$/mu,
   );
 });
 
@@ -91,11 +103,11 @@ test('irreversible changes are marked at their scripts', () => {
 
 test.each<readonly [string, Readonly<Record<string, unknown>>, RegExp]>([
   ['rewrite skipped', { rewriteMembership: 'skip' }, /The trial start of etcd is skipped/u],
-  ['no token window', { tokenWindow: 0 }, /restart them after phase 4/u],
+  ['no token window', { tokenWindow: 0 }, /restart them after script 04/u],
   ['no bump', { revisionBump: 'none' }, /The revision is not bumped/u],
   ['the guide', { rejoin: 'guide' }, /stops its Postgres/u],
   ['all at once', { restart: 'all-at-once' }, /restarts all hosts at once/u],
-  ['none', { restart: 'none' }, /restarts nothing/u],
+  ['none', { restart: 'none' }, /restarts only the servers that/u],
 ])('a choice says what it costs: %s', (_, recovery, words) => {
   expect(runbook({ ...mixed, recovery })).toMatch(words);
   expect(runbook(mixed)).not.toMatch(words);
