@@ -17,15 +17,6 @@ remove_start_guard() {
   remove_drop_in plan-start-guard.sh
 }
 
-# Succeeds if the installed guard is the one from this bundle.
-has_start_guard() {
-  local path installed expected
-  path=$(get_drop_in_path plan-start-guard)
-  installed=$(cat -- "${path}.sh" "${path}.conf" 2>/dev/null) || return
-  expected=$(get_start_guard_script && get_start_guard_drop_in)
-  [[ "${installed}" == "${expected}" ]]
-}
-
 # systemd retries a failed ExecStartPre, but not a failed ExecCondition.
 get_start_guard_drop_in() {
   local script
