@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
+import { type Answers, answerQuery } from './postgres.ts';
 
 type Instance = {
   id: string;
@@ -56,6 +57,8 @@ export function createCluster() {
     ),
     /** For each node, its position in the WAL of other nodes. A query on any other node fails. */
     progress: {} as Record<string, Record<string, number>>,
+    /** What instances answer to verification, if not what a healthy one does. */
+    postgres: {} as Record<string, Answers | null>,
     /** The output of docker, by the start of its arguments. */
     docker: { ps: 'container' } as Record<string, string>,
     /** Tool commands that contain this text fail. */
@@ -120,6 +123,11 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
   cluster.commands.push(`${tool} ${command}`);
   if (cluster.failingCommand !== null && command.includes(cluster.failingCommand)) return undefined;
   if (tool === 'etcdctl') return runEtcdctl(cluster, command, args.at(-1) ?? '', argv.at(-1) ?? '');
+  const answer = answerQuery(cluster, command);
+  if (answer !== undefined) {
+    cluster.docker['service logs'] = JSON.stringify(answer);
+    return answer === null ? undefined : cluster.docker['service logs'];
+  }
   const node = /host=postgres-db\d-(n\d)/u.exec(command)?.[1];
   if (node === undefined) {
     return Object.entries(cluster.docker).find(([start]) => command.startsWith(start))?.[1] ?? '';

@@ -3,59 +3,113 @@
 import { expect, test } from 'vitest';
 import { type Database, readRecording } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
+import type { Answers } from './postgres.ts';
 
 async function startWith(recording: string) {
   const host = await startHost();
-  host.cluster.database = readRecording(recording);
-  return { ...host, verify: () => host.call('verify', 'verify_databases') };
+  const database = readRecording(recording);
+  host.cluster.database = database;
+  if (database.id !== 'db1')
+    host.cluster.etcd.set(`/resource_state/${database.id}`, describeResources(database));
+  const findId = (node: string, role = 'primary') =>
+    database.instances.find((each) => each.node_name === node && each.postgres?.role === role)
+      ?.id ?? '';
+  return { ...host, findId, verify: () => host.call('verify', 'verify_databases') };
 }
 
-test('a healthy database passes after six samples', async () => {
-  const { cluster, verify } = await startWith('healthy-with-replicas');
+function describeResources({ instances }: Database): string {
+  const entries = instances.map(({ id }) => [
+    id,
+    { attributes: { connection_info: { PeerHost: `postgres-${id}`, PeerPort: 5432 } } },
+  ]);
+  return JSON.stringify({
+    state: { resources: { 'database.instance': Object.fromEntries(entries) } },
+  });
+}
+
+test('a healthy database is proven without waiting', async () => {
+  const { verify, read } = await startWith('healthy-with-replicas');
   expectExit(await verify(), 0, /db2 +ok +2\/2 +2\/2 +2\/2 +nothing/u);
-  expect(cluster.reads).toBe(6);
+  expect(read('clock')).toBe('0');
 });
 
-test('without Spock or without databases, nothing is waited for', async () => {
+test('without databases, nothing is waited for', async () => {
   const { cluster, verify, read } = await startWith('healthy-three-nodes');
-  for (const instance of cluster.database.instances) delete instance.spock;
-  expectExit(await verify(), 0, /db1 +ok +3\/3 +- +- /u);
   cluster.overrides.set('GET /v1/databases', [200, { databases: [] }]);
   expectExit(await verify(), 0, 'no databases');
   expect(read('clock')).toBe('0');
 });
 
-test('a subscription that is down in one of four samples is broken', async () => {
-  const { cluster, verify } = await startWith('healthy-with-replicas');
-  cluster.samples = [...Array(3).fill(cluster.database), readRecording('broken-subscription')];
+test('Postgres is right against the API, in both directions', async () => {
+  const { cluster, verify, findId } = await startWith('broken-subscription');
+  for (const instance of cluster.database.instances) delete instance.spock;
+  expectExit(await verify(), 0, /db2 +ok +2\/2 +2\/2 +2\/2/u);
+  cluster.postgres[findId('n1')] = { received: { n2: { lsn: 1 } } };
   expectExit(
     await verify(),
     75,
-    /db2 +BROKEN +2\/2 +2\/2 +1\/2 +replication from n2 to n1 is down/u,
+    /db2 +BROKEN +2\/2 +2\/2 +1\/2 +replication from n2 to n1 is down or behind/u,
   );
 });
 
-test('once a broken subscription runs again, the table still asks for the repair', async () => {
-  const { cluster, verify } = await startWith('healthy-with-replicas');
-  cluster.samples = [readRecording('broken-subscription')];
-  expectExit(await verify(), 75);
-  cluster.samples = [];
-  expectExit(await verify(), 0, /db2 +REPAIR .* n1 may be missing rows of n2/u, 'table-repair');
+test('a busy node passes once it is past the first sync event', async () => {
+  const { cluster, verify, findId } = await startWith('healthy-with-replicas');
+  let event = 50_331_648;
+  const received = {
+    n2: {
+      get lsn() {
+        return event - 1;
+      },
+    },
+  };
+  cluster.postgres[findId('n2')] = { syncEvent: () => (event += 10) };
+  cluster.postgres[findId('n1')] = { received };
+  expectExit(await verify(), 0, 'Waiting for', /db2 +ok/u);
 });
 
-test('a subscription that was down passes after twelve good samples', async () => {
-  const { cluster, verify } = await startWith('healthy-with-replicas');
-  cluster.samples = [readRecording('broken-subscription'), ...Array(50).fill(cluster.database)];
-  expectExit(await verify(), 0, /db2 +ok .* nothing/u);
-  expect(cluster.reads).toBe(13);
+test.each<[string, Answers]>([
+  ['n1 has no slot spk', { spock: { slots: [] } }],
+  ['n1 does not replicate public.t (default)', { spock: { tables: [] } }],
+  ['n1 is ahead of the WAL of n2', { spock: { progress: { n2: { lsn: 9e9 } } } }],
+  ['has commits that its primary', { hasCommits: false }],
+])('still asks for a repair after this is fixed: %s', async (problem, answers) => {
+  const { cluster, verify, findId } = await startWith('healthy-with-replicas');
+  cluster.postgres[findId('n1')] = answers;
+  expectExit(await verify(), 75, /db2 +BROKEN/u, problem);
+  cluster.postgres = {};
+  expectExit(await verify(), 0, /db2 +REPAIR/u, 'table-repair');
+});
+
+test.each<[string, string, 'primary' | 'replica', Answers | null]>([
+  ['BROKEN', 'from n2 to n1 is missing: update', 'primary', { spock: { subscriptions: null } }],
+  ['BROKEN', 'because Spock is not installed', 'primary', { state: { has_spock: false } }],
+  ['BROKEN', 'n1 has 0 primaries', 'primary', { state: { is_primary: false } }],
+  ['BROKEN', 'n1 has 2 primaries', 'replica', { state: { is_primary: true } }],
+  ['BROKEN', 'does not stream from', 'primary', { state: { replicas: [] } }],
+  ['BROKEN', 'lacks the latest commits of', 'replica', { hasCommits: false }],
+  ['BROKEN', 'cannot archive its WAL', 'primary', { isArchived: false }],
+  ['BROKEN', 'does not run pgBackRest', 'primary', { state: { is_archiving: false } }],
+  ['NOT VERIFIED', 'could not query db2-n1', 'primary', null],
+  ['NOT VERIFIED', 'could not test replication from n1', 'primary', { spock: null }],
+  ['NOT VERIFIED', 'could not compare the commits', 'replica', { state: { commits: null } }],
+  ['NOT VERIFIED', 'could not tell whether db2-n1', 'primary', { isArchived: null }],
+])('%s although the API reports no problem: %s', async (status, text, role, answers) => {
+  const { cluster, verify, findId, write } = await startWith('healthy-with-replicas');
+  cluster.database.spec.backup_config = { repositories: [] };
+  cluster.postgres[findId('n1', role)] = answers;
+  // The first query takes as long as the deadline allows.
+  cluster.onRequest = (request) => request.endsWith('/db2') && write('clock', '60');
+  expectExit(await verify(), 75, new RegExp(`db2 +${status} `, 'u'), text);
+});
+
+test('a database that is skipped is not verified, and passes', async () => {
+  const { cluster, call } = await startWith('healthy-with-replicas');
+  const result = await call('verify', "OPTIONS['--skip-verification']=db2; verify_databases");
+  expectExit(result, 0, /db2 +NOT VERIFIED .* skipped/u);
+  expect(cluster.commands.join()).not.toContain('psql');
 });
 
 test.each<[string, (database: Database) => unknown]>([
-  ['from n3 to n1 is missing', ({ instances }) => instances[0]?.spock?.subscriptions?.pop()],
-  [
-    'n1 has 0 primaries',
-    ({ instances }) => Object.assign(instances[0]?.postgres ?? {}, { role: 'replica' }),
-  ],
   [
     'service rest is failed',
     (database) => Object.assign(database.service_instances?.[0] ?? {}, { state: 'failed' }),
@@ -81,11 +135,11 @@ test.each([
   expectExit(await verify(), 75, 'could not read the databases');
 });
 
-test('a stopped instance passes only while the last word in its task history is stop', async () => {
+test('a stopped instance is not verified, and passes only while the last word in its task history is stop', async () => {
   const { cluster, verify } = await startWith('stopped-replica');
   cluster.tasks = readRecording<{ tasks: unknown[] }>('stopped-replica-tasks').tasks;
   cluster.database.state = 'degraded'; // As Control Plane 0.11 reports it.
-  expectExit(await verify(), 0, /db2 +ok +1\/1 +0\/1 .* was stopped on purpose/u);
+  expectExit(await verify(), 0, /db2 +NOT VERIFIED +1\/1 +0\/1 .* was stopped on purpose/u);
   cluster.tasks.unshift({
     task_id: 'f',
     type: 'start_instance',

@@ -99,15 +99,23 @@ load case
 }
 
 @test "a subscription that breaks after phase 8 is still listed for repair once it runs again" {
-  local status_field='.instances[0].spock.subscriptions[0].status'
   world_after "${verify}"
-  in_world edit_database app "${status_field} = \"down\""
+  set_state host/host-2/no-slots yes
   allowed "${verify}"
   fails 75 'these databases are not healthy: app' "${verify}"
   refused 75 'these databases are not healthy: app' "${verify}"
-  in_world edit_database app "${status_field} = \"replicating\""
+  set_state host/host-2/no-slots no
   already_done "${verify}"
   assert_line --regexp 'app +REPAIR .* n1 may be missing rows of n2'
+}
+
+@test "an instance that cannot be queried is not verified, until the operator skips its database" {
+  world_after "${verify}"
+  set_state host/host-2/mute-postgres yes
+  refused 75 'these databases could not be verified: app' "${verify}"
+  assert_fix 'add --skip-verification app'
+  recovered host-1 'The recovery is finished' --skip-verification app
+  assert_line --regexp 'app +NOT VERIFIED'
 }
 
 @test "phase 8 refuses while a removed host serves, or may serve, the old cluster" {

@@ -2,16 +2,15 @@
 # psql answers the scripts' queries, which it tells apart by a word in each. docker exec runs it too.
 #
 # These states of a host damage its instance:
-#   mute-postgres   yes: it does not answer          tables    its replicated tables, as JSON
-#   deaf            yes: it receives no sync event   no-slots  yes: its replication slots are gone
-#   archiving       failing
+#   mute-postgres   yes: it does not answer
+#   no-slots        yes: its replication slots are gone
 
 is_mutation() { false; }
 
 respond() {
-  local sql="${*: -1}" file host lsn=50331648
+  local sql="${*: -1}" file host
   [[ "$*" =~ host=([^ ]+) ]] || unsupported "$*"
-  TARGET="${BASH_REMATCH[1]}" INSTANCE=''
+  TARGET="${BASH_REMATCH[1]}" INSTANCE='' LSN=50331648
   load cluster model/postgres
   if [[ -e "${STATE_DIR}/replicated" ]]; then
     list_replicated
@@ -28,10 +27,10 @@ respond() {
     *is_replaying*) print_state ;;
     *jsonb_each_text*) compare_commits "${sql}" ;;
     *spock.tables*) print_spock ;;
-    *spock.sync_event*) if is_any_deaf; then printf '%s\n' "$((lsn + 1))"; else printf '%s\n' "${lsn}"; fi ;;
-    *spock.progress*) if is_any_deaf && ! is "host/${TARGET}/deaf" yes; then print_progress "$((lsn + 1))"; else print_progress "${lsn}"; fi ;;
+    *spock.sync_event*) printf '%s\n' "${LSN}" ;;
+    *spock.progress*) print_progress ;;
     *pg_switch_wal*) printf '"000000010000000000000003"\n' ;;
-    *pg_ls_archive_statusdir*) if is "host/${TARGET}/archiving" failing; then echo false; else echo true; fi ;;
+    *pg_ls_archive_statusdir*) echo true ;;
     *) unsupported "${sql}" ;;
   esac
 }
@@ -45,19 +44,11 @@ is_postgres_up() {
   fi
 }
 
-is_any_deaf() {
-  local host
-  for host in "${HOSTS[@]}"; do
-    if is "host/${host}/deaf" yes; then return 0; fi
-  done
-  return 1
-}
-
 print_state() {
   local is_primary=true commits='"1":"0"' replicas='' history=null xid id
   local -a histories
   if [[ -z "${INSTANCE}" ]]; then
-    POSITION=50331648 TIMELINE=1
+    POSITION="${LSN}" TIMELINE=1
   else
     is primary "${INSTANCE}" || is_primary=false
     for xid in "${!COMMITS[@]}"; do commits+=",\"$((xid + 1))\":\"${COMMITS[xid]}\""; done
@@ -86,19 +77,18 @@ compare_commits() {
 }
 
 print_spock() {
-  local tables slots='"slot"' number subscriptions=''
-  take tables "host/${TARGET}/tables" '[{"name":"public.t","set":"default"}]'
+  local slots='"slot"' number subscriptions=''
   if is "host/${TARGET}/no-slots" yes; then slots=''; fi
   for ((number = 1; number <= ${#HOSTS[@]}; number++)); do subscriptions+=",\"n${number}\":{\"slot\":\"slot\"}"; done
-  printf '{"tables":%s,"subscriptions":{%s},"slots":[%s],"progress":' "${tables}" "${subscriptions#,}" "${slots}"
-  print_progress 50331648
+  printf '{"tables":[],"subscriptions":{%s},"slots":[%s],"progress":' "${subscriptions#,}" "${slots}"
+  print_progress
   printf '}\n'
 }
 
 print_progress() {
-  local lsn="$1" number nodes=''
+  local number nodes=''
   for ((number = 1; number <= ${#HOSTS[@]}; number++)); do
-    nodes+=", \"n${number}\": {\"lsn\": ${lsn}, \"committed_at\": \"2026-11-03T02:00:00+00:00\"}"
+    nodes+=", \"n${number}\": {\"lsn\": ${LSN}, \"committed_at\": \"2026-11-03T02:00:00+00:00\"}"
   done
   printf '{%s}\n' "${nodes#, }"
 }

@@ -1,0 +1,57 @@
+// Postgres instances that answer the queries of verification. By default they agree with the API, and are healthy.
+
+import type { Cluster } from './cluster.ts';
+
+const position = 50_331_648;
+
+/** What an instance answers instead. `null` as a whole or as an answer makes the query fail. */
+export interface Answers {
+  readonly state?: object;
+  readonly spock?: object | null;
+  readonly received?: object;
+  readonly syncEvent?: () => number;
+  readonly hasCommits?: boolean | null;
+  readonly isArchived?: boolean | null;
+}
+
+/** The reply to a psql command: undefined if it is no query of verification, and null if it fails. */
+export function answerQuery({ database, postgres, commands }: Cluster, command: string): unknown {
+  const hasSentEvents = commands.some((earlier) => earlier.includes('spock.sync_event'));
+  const id = /host=postgres-([\w-]+)/u.exec(command)?.[1] ?? '';
+  const instance = database.instances.find((each) => each.id === id);
+  const given = postgres[id];
+  const isUp = given === undefined ? instance?.state === 'available' : given !== null;
+  const answers = given ?? {};
+  const perNode = <T>(value: T) =>
+    Object.fromEntries(database.spec.nodes.map(({ name }) => [name, value]));
+  const progress = perNode({ lsn: position });
+  const replies: Readonly<Record<string, () => unknown>> = {
+    is_replaying: () => ({
+      is_primary: instance?.postgres?.role === 'primary',
+      commits: { 740: '1798260792.631311' },
+      replicas: database.instances.map((each) => each.id),
+      has_spock: true,
+      is_archiving: true,
+      ...answers.state,
+    }),
+    'spock.tables': () =>
+      answers.spock === null
+        ? null
+        : {
+            tables: [{ name: 'public.t', set: 'default' }],
+            subscriptions: perNode({ slot: 'spk' }),
+            slots: ['spk'],
+            progress,
+            ...answers.spock,
+          },
+    'spock.sync_event': answers.syncEvent ?? (() => position),
+    // The removal of a host asks this too.
+    ...(hasSentEvents && { 'spock.progress': () => ({ ...progress, ...answers.received }) }),
+    jsonb_each_text: () => ('hasCommits' in answers ? answers.hasCommits : true),
+    pg_switch_wal: () => (answers.isArchived === null ? null : '000000010000000000000003'),
+    pg_ls_archive_statusdir: () => answers.isArchived ?? true,
+  };
+  const reply = Object.entries(replies).find(([word]) => command.includes(word))?.[1];
+  if (reply === undefined) return undefined;
+  return isUp ? reply() : null;
+}
