@@ -3,7 +3,7 @@
 
 is_mutation() {
   [[ " $* " =~ \ (snapshot\ save|member\ remove|put|del|defrag|alarm\ disarm)\  ]] \
-    || [[ " $* " =~ \ (txn|grant-role|revoke-role)\  ]]
+    || [[ " $* " =~ \ (txn|user\ delete|grant-role|revoke-role)\  ]]
 }
 
 fail_with() {
@@ -48,6 +48,7 @@ respond() {
       load commands/etcd-keys
       "${WORDS[0]}_key" "${WORDS[@]:1}"
       ;;
+    'user delete') rm -f -- "${STATE_DIR}/keys/${CLUSTER}/.revoked-${WORDS[2]}" ;;
     'user list') (cd "${STATE_DIR}/instance" && printf 'instance-%s\n' *) ;;
     'user get')
       if is "keys/${CLUSTER}/.revoked-${WORDS[2]}" ''; then printf '{"roles":["%s"]}\n' "${WORDS[2]}"; else echo '{}'; fi
@@ -125,9 +126,10 @@ list_members() {
 }
 
 remove_member() {
-  local id="$1" file="${STATE_DIR}/members/${CLUSTER}"
+  local id="$1" voter file="${STATE_DIR}/members/${CLUSTER}"
   grep -q "^${id}|" "${file}" || fail_with 'etcdserver: member not found'
-  if grep -q "^${id}|started|.*|false\$" "${file}"; then violation "a voter was removed: ${id}"; fi
+  voter=$(sed -n "s/^${id}|started|\([^|]*\)|.*|false\$/\1/p" "${file}")
+  if [[ -n "${voter}" ]] && is "host/${voter}/cp" serving intact; then violation "a running voter was removed: ${id}"; fi
   sed -i "/^${id}|/d" "${file}"
   printf 'Member %16s removed from cluster\n' "${id}"
 }
