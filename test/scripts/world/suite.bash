@@ -16,9 +16,10 @@ create_suite() {
 install_commands() {
   local command paths
   local -a simulated=(curl docker dpkg-query etcd etcdctl etcdutl hostname ip pg_waldump psql rsync ss systemctl)
-  local -a wrapped=(chcon chmod chown cp date df flock getent ln mkdir mv openssl rm rmdir sha256sum sleep timeout touch)
-  local -a real=(age awk base64 basename bash cat cmp comm cut diff dirname du env find findmnt grep gzip head install
-    ionice jq mkfifo mktemp od paste readlink realpath renice sed setpriv sort stat sync tail tar tee tr uniq wc xargs)
+  local -a wrapped=(chcon chmod chown cp date df flock getent install ln mkdir mv openssl rm rmdir sha256sum sleep tee
+    timeout touch)
+  local -a real=(age awk base64 basename bash cat cmp comm cut diff dirname du env find findmnt grep gzip head
+    ionice jq mkfifo mktemp od paste readlink realpath renice sed setpriv sort stat sync tail tar tr uniq wc xargs)
   paths=$(PATH="${PATH}:/usr/sbin" type -P "${real[@]}" "${wrapped[@]}" chroot mount sha1sum unshare)
   xargs -d '\n' cp -L -t "${WORLD_SUITE}/tools" <<<"${paths}"
   ln -s -t "${WORLD_SUITE}/bin" "${real[@]/#/${WORLD_SUITE}/tools/}"
