@@ -46,10 +46,12 @@ export function createCluster() {
     /** Served in rotation instead of `database`. */
     samples: [] as Database[],
     reads: 0,
-    tasks: [] as unknown[],
+    tasks: [] as object[],
     task: { status: 'completed' },
     /** Fixed responses, by method and path. Status 0 drops the connection. */
     overrides: new Map<string, Response>(),
+    /** Sees each request before it is answered. */
+    onRequest: (_request: string): void => undefined,
     keyRoot: '',
     etcd: new Map<string, string>(),
     members: hosts.map(
@@ -59,6 +61,9 @@ export function createCluster() {
     progress: {} as Record<string, Record<string, number>>,
     /** What instances answer to verification, if not what a healthy one does. */
     postgres: {} as Record<string, Answers | null>,
+    /** For each node, the time of the last commit that it has applied, if that is recent enough to be found. */
+    lastApplied: {} as Record<string, string>,
+    lastCommit: '2029-12-31 23:58:07+00',
     /** The output of docker, by the start of its arguments. */
     docker: { ps: 'container' } as Record<string, string>,
     /** Tool commands that contain this text fail. */
@@ -83,6 +88,7 @@ export function respond(cluster: Cluster, method: string, path: string, body: st
   }
   if (method !== 'GET') cluster.changes.push(`${method} ${path}`);
   if (method === 'POST') cluster.bodies.push(JSON.parse(body));
+  cluster.onRequest(`${method} ${path}`);
   const override = cluster.overrides.get(`${method} ${path}`);
   if (override !== undefined) return override;
   if (path.endsWith('/create')) return [201, {}];
@@ -106,7 +112,12 @@ function changeApi(cluster: Cluster, method: string, path: string, body: string)
     database.state = cluster.task.status === 'completed' ? 'deleted' : 'failed';
   } else if (method === 'DELETE') {
     cluster.hosts = hosts.filter(({ id }) => path !== `/v1/hosts/${id}`);
-  } else {
+  } else if (!path.endsWith('/backups')) {
+    if (path === '/v1/databases') {
+      database.created_at = '2030-01-01T00:00:00Z';
+      cluster.etcd.delete(`/database_specs/${database.id}`);
+      cluster.tasks = [{ task_id: 't', type: 'create', ...cluster.task }];
+    }
     // The real one also stores the new spec before its task runs.
     database.spec = JSON.parse(body).spec;
     database.state = cluster.task.status === 'completed' ? 'available' : 'failed';
@@ -132,9 +143,11 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
   if (node === undefined) {
     return Object.entries(cluster.docker).find(([start]) => command.startsWith(start))?.[1] ?? '';
   }
+  if (command.includes('SELECT max(at)')) return cluster.lastCommit;
   const positions = Object.entries(cluster.progress[node] ?? {});
   if (positions.length === 0) return undefined;
-  const rows = positions.map(([provider, lsn]) => [provider, { lsn, committed_at: 'TIME' }]);
+  const times = { committed_at: 'TIME', last_applied: cluster.lastApplied[node] ?? null };
+  const rows = positions.map(([provider, lsn]) => [provider, { lsn, ...times }]);
   cluster.docker['service logs'] = JSON.stringify(Object.fromEntries(rows));
   return cluster.docker['service logs'];
 }
@@ -145,6 +158,10 @@ function runEtcdctl(cluster: Cluster, command: string, key: string, input: strin
     cluster.members = cluster.members.filter((line) => !line.startsWith(key));
   if (command.includes('member')) return cluster.members.join('\n');
   if (command.includes(' put ')) etcd.set(key, input);
+  if (command.includes(' del ')) etcd.delete(key);
+  if (command.includes('--keys-only plan-recovery/')) {
+    return [...etcd.keys()].filter((name) => name.startsWith(key)).join('\n\n');
+  }
   const hostKey = `${keyRoot}/hosts/host-1`;
   if (command.includes('--keys-only')) return hostKey.startsWith(key) ? hostKey : '';
   const spec =

@@ -18,7 +18,7 @@ test('reports a created and a deleted database with their remedies, and changes 
     75,
     /db1 +BROKEN .* To adopt its data/u,
     /db2 +BROKEN .* if it was deleted after the backup/u,
-    "etcdctl put '/resource_state/db2'",
+    'bash recover.sh --delete-database db2',
   );
   expect(cluster.changes).toEqual([]);
   expect(cluster.commands.join()).not.toMatch(/ (rm|put|del) /u);
@@ -48,4 +48,20 @@ test('an API error does not make deployed databases look new', async () => {
   const { cluster, call } = await startHost();
   cluster.overrides.set('GET /v1/databases', [500, {}]);
   expectExit(await call('start', 'report_database_drift'), 0, 'could not compare');
+});
+
+test('a database that was deleted after the backup is deleted again only if nothing of it is deployed', async () => {
+  const { cluster, run, write } = await startHost();
+  const forget = () => run('re-add-host-1', '--apply', '--delete-database', 'db1');
+  write('plan-recovery/run/from-backup');
+  expectExit(await forget(), 0, 'Already done');
+  for (const instance of cluster.database.instances) instance.state = 'stopped';
+  cluster.docker = {
+    'service ls': 'id',
+    'service inspect': JSON.stringify(readRecording('swarm-services')),
+  };
+  expectExit(await forget(), 0, 'Already done');
+  cluster.docker = {};
+  expectExit(await forget(), 0, 'Delete database db1');
+  expect(cluster.changes).toEqual(['DELETE /v1/databases/db1?force=true']);
 });

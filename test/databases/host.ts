@@ -51,7 +51,10 @@ function emitScript(orchestrator: string, name: string): string {
 /** Replaces the clock, and the checks of the machine, which test/hazards covers. */
 const overrides = `
 get_uptime() { echo "$(<"\${DATA_DIR}/clock")"; }
-sleep() { echo "$(($(get_uptime) + (\${1%.*} == 5 ? 5 : 60)))" >"\${DATA_DIR}/clock"; }
+sleep() {
+  local draft="\${DATA_DIR}/clock.\${BASHPID}"
+  echo "$(($(get_uptime) + (\${1%.*} == 5 ? 5 : 60)))" >"\${draft}" && mv -- "\${draft}" "\${DATA_DIR}/clock"
+}
 require_own_host() { :; }
 require_restored_cluster() { RUN_DIR=plan-recovery/run ETCDCTL_ENDPOINTS="\${RECOVERY_ETCD}"; }
 `;

@@ -6,6 +6,7 @@ import { expectExit, startHost } from './host.ts';
 import { storedSpec } from './specs.ts';
 
 const update = 'POST /v1/databases/db1?force_update=true';
+const withdrawal = 'POST /v1/databases/db1';
 
 /** host-2 has been removed and has joined again. n3 has more of n2 than n1 has. */
 async function replaceHost2(
@@ -88,13 +89,72 @@ test('never guesses the source node', async () => {
   );
 });
 
-test('a retry sends the same nodes and reports that the copy may be incomplete', async () => {
+test('after a failed update, the half-added node is taken out and copied again', async () => {
   const { cluster, reAdd } = await replaceHost2();
   cluster.task = { status: 'failed' };
   expectExit(await reAdd('--writes-paused'), 1);
-  cluster.task = { status: 'completed' };
-  expectExit(await reAdd('--writes-paused'), 0, 'its copy may be incomplete');
-  expect(cluster.bodies[1]).toEqual(cluster.bodies[0]);
+  // The first withdrawal fails too.
+  expectExit(await reAdd('--writes-paused'), 1, 'Delete what the failed attempt has added');
+  cluster.onRequest = (request) => {
+    if (request.startsWith('POST')) cluster.task = { status: 'completed' };
+  };
+  expectExit(await reAdd('--writes-paused'), 0, 'node n2, copied from n3');
+  expect(cluster.changes).toEqual([update, withdrawal, withdrawal, update]);
+  expect(JSON.stringify(cluster.bodies[2])).not.toContain('host-2');
+  expect(cluster.bodies[3]).toEqual(cluster.bodies[0]);
+});
+
+test('a node that somebody has repaired after a failed update is not taken out', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  cluster.task = { status: 'failed' };
+  expectExit(await reAdd('--writes-paused'), 1);
+  cluster.tasks = [{ task_id: 'u', type: 'update', status: 'completed' }];
+  await reAdd('--writes-paused');
+  expect(cluster.changes).toEqual([update, update]);
+  expect(cluster.bodies[1]?.spec.nodes).toHaveLength(3);
+});
+
+test('a node gets a backup repository of its own, and a first backup even if that needs a rerun', async () => {
+  const database = readRecording('healthy-three-nodes');
+  const repository = { id: 'main', type: 's3', s3_key_secret: 'secret-8' };
+  database.spec.backup_config = { repositories: [repository], schedules: [{ id: 'daily' }] };
+  const { cluster, reAdd } = await replaceHost2(database);
+  const backup = 'POST /v1/databases/db1/nodes/n2/backups';
+  cluster.overrides.set(backup, [500, {}]);
+  expectExit(await reAdd('--writes-paused'), 1, 'with a new backup repository');
+  const { nodes, backup_config } = cluster.database.spec;
+  expect(backup_config).toEqual(database.spec.backup_config);
+  expect(nodes.map((node) => node.backup_config)).toEqual([
+    undefined,
+    undefined,
+    {
+      repositories: [{ ...repository, id: expect.stringMatching(/^rebuilt-[\d-]{17}$/u) }],
+      schedules: [{ id: 'daily' }],
+    },
+  ]);
+  cluster.overrides.clear();
+  expectExit(await reAdd(), 0, 'Take the first backups');
+  expectExit(await reAdd(), 0, 'Already done');
+  expect(cluster.changes).toEqual([update, backup, backup]);
+});
+
+test('--all adds two hosts in one update, and says what their services have lost', async () => {
+  const { cluster, run } = await startHost();
+  const { hosts, database } = cluster;
+  const { instances } = database;
+  database.spec.services = [{ service_id: 'ai', service_type: 'mcp', host_ids: ['host-3'] }];
+  for (const host of ['host-2', 'host-3']) setHostState(cluster, host, 'unreachable');
+  expectExit(await run('remove-host-2', '--apply', '--also', 'host-3'), 0);
+  Object.assign(cluster, { hosts, changes: [] });
+  for (const host of ['host-2', 'host-3']) setHostState(cluster, host, 'healthy');
+  database.instances = instances;
+  expectExit(
+    await run('re-add-host-1', '--apply', '--all', '--writes-paused'),
+    0,
+    'node n2, copied from n1; node n3, copied from n1; service ai',
+    'ai on host-3 has lost its tokens and users',
+  );
+  expect(cluster.changes).toEqual([update]);
 });
 
 test('after a timeout, the next run waits for the same update', async () => {

@@ -142,7 +142,12 @@ async function loseLastNode(orchestrator?: 'systemd') {
 test('a database without a surviving node is deleted only when it is named', async () => {
   const { cluster, run, remove, read } = await loseLastNode();
   cluster.docker['service ls'] = 'service-1';
-  expectExit(await remove('--delete-database', 'db11'), 78, 'add --delete-database db1');
+  expectExit(
+    await remove('--delete-database', 'db11'),
+    78,
+    'has no backup repository',
+    'add --delete-database db1',
+  );
   expectExit(await run('remove-host-2', '--delete-database', 'db1'), 3, 'Delete database db1');
   expect(cluster.changes).toEqual([]);
 
@@ -248,9 +253,18 @@ test('survivors that differ need confirmation, and verification repeats the repa
     0,
     finding,
     /db1 +REPAIR/u,
-    're-add-host-2-on-host-1.sh',
+    'host-2 was removed',
     'work that is left for db1',
   );
+});
+
+test('survivors that have applied the same last commit are equal, whatever their positions', async () => {
+  const { cluster, run } = await loseHost2();
+  cluster.progress.n3 = { n2: 1324 };
+  cluster.lastApplied = { n1: '1798259815.666905', n3: '1798259815.666906' };
+  expectExit(await run('remove-host-2'), 78, 'n1 is 424 bytes of WAL behind');
+  cluster.lastApplied.n3 = '1798259815.666905';
+  expectExit(await run('remove-host-2'), 3);
 });
 
 test('a survivor that cannot be queried does not count as equal', async () => {

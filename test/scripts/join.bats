@@ -45,3 +45,10 @@ load case
   applied guide-rejoin/if-needed/01-remove-host-4-on-host-1.sh
   already_done "${clients}"
 }
+
+@test "a removed host sets its old database instances aside before it joins" {
+  world_before "${join}"
+  applied "${join}"
+  assert [ ! -e "$(data_path host-2 instances/db-1)" ]
+  assert [ -f "$(data_path host-2 instances)"/.before-*/db-1/base ]
+}

@@ -33,9 +33,9 @@ load case
   world_before guide-rejoin/07-join-on-host-2.sh
   switch_on host-4
   recovered host-1 'Next: 07-join-on-host-2.sh'
-  recovered host-1 'Next: 08-join-on-host-3.sh' --gone host-2
-  assert_output --partial 'bash recover.sh --gone host-2,host-3'
-  recovered host-1 'The recovery is finished' --gone host-2,host-3
+  recovered host-1 'Next: 08-join-on-host-3.sh' --retire host-2
+  assert_output --partial 'bash recover.sh --retire host-3'
+  recovered host-1 'The recovery is finished' --retire host-3
 }
 
 @test "recover.sh --json names the next script, and changes nothing" {
@@ -47,15 +47,62 @@ load case
   assert_unchanged "${WORLD}/tmp/before"
 }
 
-@test "recover.sh --gone removes the hosts that never return, and finishes the recovery" {
+@test "after --gone, the recovery is finished only when the operator says that no replacement will come" {
   world_after "${start}"
   recover host-1 --status --gone host-2,host-3
   assert_ended 3
   assert_output --partial 'Cannot be undone: '
-  recovered host-1 'The recovery is finished' --gone host-2,host-3
+  recovered host-1 'Log in to host-2' --gone host-2,host-3
   assert_output --partial '1 of 3 servers are voting members; the cluster tolerates the loss of 0'
   assert_equal "$(ls "${WORLD}/state/record")" host-1
+  run --separate-stderr on_machine host-1 "${GENERATED}/${bundle}/recover.sh" --json
+  assert_equal "$(jq -c '[.state, .left[]]' <<<"${output}")" \
+    '["elsewhere","host-2 has not been replaced","host-3 has not been replaced"]'
+  recovered host-1 'The recovery is finished' --retire host-2,host-3
   recovered host-1 'The recovery is finished'
+}
+
+@test "recover.sh leads through both replacements, and gives them their nodes in one update" {
+  world_after "${start}"
+  recovered host-1 'Log in to host-2' --gone host-2,host-3
+  replace_machine host-2
+  replace_machine host-3
+  recovered host-3 'Log in to host-2' --swarm-token-file /root/manager-token
+  recovered host-2 'run: bash recover.sh --writes-paused' --swarm-token-file /root/manager-token
+  recover host-1 --yes
+  assert_refuses 78 'add --writes-paused'
+  assert_output --partial '3 of 3 servers are voting members'
+  recovered host-1 'The recovery is finished' --writes-paused
+  assert_output --partial 'Add host-2, host-3 to database app'
+  assert_equal "$(jq '.instances | length' "${WORLD}/state/database/app.json")" 3
+}
+
+@test "--gone replaces a host of a cluster that has kept its quorum, and a later loss can still be recovered" {
+  WORLD_INTACT=yes build_world before-the-incident/host-1
+  bundle='before-the-incident'
+  recover host-1 --yes --gone host-3
+  assert_refuses 78 'host-3 is running'
+  replace_machine host-3
+  recovered host-3 'run: bash recover.sh --gone host-3'
+  recovered host-1 'Log in to host-3' --gone host-3
+  refute_output --partial '01-prepare'
+  recovered host-3 'run: bash recover.sh --writes-paused' --recovery-host host-1 --swarm-token-file /root/manager-token
+  recovered host-1 'The recovery is finished' --writes-paused
+  refused 78 'quorum is not lost' before-the-incident/host-1/01-prepare-on-host-1.sh
+  lose_hosts host-2 host-3
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert [ -e "$(run_dir host-1 2)/started" ]
+}
+
+@test "--reattach gives a server new etcd data, and keeps its database node" {
+  WORLD_INTACT=yes build_world before-the-incident/host-1
+  bundle='before-the-incident'
+  stop_container host-3
+  recovered host-1 'Log in to host-3' --reattach host-3
+  recovered host-3 'Log in to host-1'
+  recovered host-1 'The recovery is finished'
+  assert_equal "$(jq '.instances | length' "${WORLD}/state/database/app.json")" 3
+  assert [ -e "$(run_dir host-3)/before/etcd" ]
 }
 
 @test "recover.sh leads a new server machine through remove and join" {
@@ -67,7 +114,7 @@ load case
   recover host-1 --yes --gone host-3
   assert_ended 0
   recovered host-3 'Log in to host-1' --swarm-token-file /root/manager-token
-  recovered host-1 'The recovery is finished'
+  recovered host-1 'The recovery is finished' --writes-paused
   assert_voters host-1 host-2 host-3
   assert_output --partial "pin service host-3 to node.id==$(get_state host/host-3/node)"
   refute grep -rq plan-recovery "${WORLD}/state/service"
@@ -77,10 +124,10 @@ load case
   world_after guide-rejoin/08-join-on-host-3.sh
   replace_machine host-4
   recovered host-4 'run: bash recover.sh --gone host-4'
-  recover host-1 --yes --gone host-4
+  recover host-1 --yes --gone host-4 --writes-paused
   assert_ended 0
   recovered host-4 'run: bash recover.sh --join host-4' --swarm-token-file /root/worker-token
-  recovered host-1 'The recovery is finished' --join host-4
+  recovered host-1 'The recovery is finished' --join host-4 --writes-paused
   assert_equal "$(get_state host/host-4/cp)" serving
 }
 
@@ -105,15 +152,15 @@ load case
   recover host-3 --status
   assert_output --partial 'Assuming that host-1 is the recovery host'
   recover host-2 --yes --gone host-3
-  assert_output --partial 'replaces host-3, run bash recover.sh --recovery-host host-2 on it now'
+  assert_output --partial 'and run: bash recover.sh --recovery-host host-2'
   recovered host-3 'Log in to host-2' --recovery-host host-2 --swarm-token-file /root/manager-token
-  recovered host-2 'The recovery is finished'
+  recovered host-2 'The recovery is finished' --writes-paused
 }
 
 @test "a late removal does not send the operator back to hosts that have joined" {
   world_after guide-rejoin/08-join-on-host-3.sh
   replace_machine host-4
-  recover host-1 --yes --gone host-4
+  recover host-1 --yes --gone host-4 --writes-paused
   assert_ended 0
   refute_output --partial 'Log in to host-2'
 }

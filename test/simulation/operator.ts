@@ -72,24 +72,34 @@ function hasLostDisk(situation: Situation, host: string): boolean {
   return isNew || fateOf(situation, host) === 'gone';
 }
 
-function removeHosts(situation: Situation, hosts: readonly string[]): Command {
+function removeHosts(situation: Situation, hosts: readonly string[], flag = '--gone'): Command {
   const intact = hosts.find((host) => !hasLostDisk(situation, host));
   if (intact !== undefined && situation.operator.scenario.rejoin !== 'guide') {
     throw new Finding(`the advice is to remove ${intact}, whose disk is intact`);
   }
-  return recoverOn(situation.operator.recoveryHost, { '--gone': hosts.join(',') });
+  return recoverOn(situation.operator.recoveryHost, { [flag]: hosts.join(',') });
+}
+
+/** Takes a printed recover.sh command as it is. */
+function paste(host: string, printed: string): Command {
+  const options = printed.matchAll(/(--[a-z-]+)(?: (?!--)(\S+))?/gu);
+  return recoverOn(
+    host,
+    Object.fromEntries([...options].map(([, flag, value = '']) => [flag, value])),
+  );
 }
 
 /** Goes to a host or, if it no longer exists, takes the alternative that the script must have offered. */
-function goTo(situation: Situation, host: string): Command {
-  if (fateOf(situation, host) !== 'gone') return recoverOn(host);
-  const offered = [...situation.output.matchAll(/--gone ([\w,-]+)/gu)]
-    .map(([, hosts = '']) => hosts.split(','))
-    .findLast((hosts) => hosts.includes(host));
-  if (offered === undefined) {
+function goTo(situation: Situation, host: string, printed = ''): Command {
+  if (fateOf(situation, host) !== 'gone') return paste(host, printed);
+  const [, flag, hosts] =
+    [...situation.output.matchAll(/(--gone|--retire) ([\w,-]+)/gu)].findLast(([, , named = '']) =>
+      named.split(',').includes(host),
+    ) ?? [];
+  if (hosts === undefined) {
     throw new Finding(`the only advice is to go to ${host}, which no longer exists`);
   }
-  return removeHosts(situation, offered);
+  return removeHosts(situation, hosts.split(','), flag);
 }
 
 /** Reactions to the last line of a successful run. */
@@ -100,17 +110,9 @@ const handOvers: readonly (readonly [RegExp, Reaction])[] = [
     (situation, host, gone) => [{ ...removeHosts(situation, [gone]), host }, situation.command],
   ],
   [
-    /Log in to (\S+) .* --join (\S+)$/u,
-    (_, host, client) => [recoverOn(host, { '--join': client })],
+    /Log in to (\S+) .*and run: bash recover\.sh(.*)$/u,
+    (situation, host, printed) => [goTo(situation, host, printed)],
   ],
-  [
-    /Log in to (\S+) .* --recovery-host (\S+)$/u,
-    (situation, host, recoveryHost) => {
-      const command = goTo(situation, host);
-      return [{ ...command, flags: { ...command.flags, '--recovery-host': recoveryHost } }];
-    },
-  ],
-  [/Log in to (\S+) .*and run: bash recover\.sh$/u, (situation, host) => [goTo(situation, host)]],
 ];
 
 /** Reactions to an error and its fix. The first match counts. */
@@ -126,7 +128,14 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
     /join-token (?:-q )?(\w+)/u,
     (situation, role) => addFlag(situation, '--swarm-token-file', `/root/${role}-token`),
   ],
-  [/add (--drop-writes-since-restore)/u, (situation, flag) => addFlag(situation, flag, '')],
+  [
+    /add (--drop-writes-since-restore|--writes-paused)/u,
+    (situation, flag) => addFlag(situation, flag, ''),
+  ],
+  [
+    /add (--(?:delete|restore)-database) (\S+)/u,
+    (situation, flag, databases) => addFlag(situation, flag, databases),
+  ],
   [
     /add --accept-divergence (\S+)/u,
     (situation, database) => addFlag(situation, '--accept-divergence', database),
@@ -243,9 +252,11 @@ export function followAdvice(
     operator.agenda = later;
     return null;
   }
-  const advice = (
-    status === 0 ? output.trimEnd().split('\n') : output.match(/^ERROR: .*\nFix: .*/gmu)
-  )?.at(-1);
+  const errors = output.match(/^ERROR: .*\nFix: .*/gmu);
+  const advice =
+    status === 0
+      ? output.trimEnd().split('\n').at(-1)
+      : errors?.at(output.includes('First follow the advice of') ? 0 : -1);
   if (advice === undefined) throw new Finding(`exit status ${status} without advice`);
   for (const [pattern, react] of status === 0 ? handOvers : fixes) {
     const match = pattern.exec(advice);

@@ -8,6 +8,9 @@ import { renderStandalone } from './link.ts';
 import type { EmittedFile } from './script.ts';
 import { createViewBuilder } from './view.ts';
 
+/** Options that recover.sh sets by itself, or describes in its own header. */
+const ownOptions = /^# +--(all|no-verification|quorum-intact|retire|reattach) /u;
+
 export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
   const { viewOf } = createViewBuilder(plan);
   const scripts = listRecoveryScripts(plan).map((script) => ({
@@ -15,9 +18,9 @@ export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
     text: render(templates.scripts[script.role], viewOf(script)),
   }));
   // recover.sh runs the promote script whenever a node is held, so it has no place in the order.
-  const optionLines = [...scripts.map(({ text }) => text), templates.scripts.promote].flatMap(
-    getOptionLines,
-  );
+  const optionLines = [...scripts.map(({ text }) => text), templates.scripts.promote]
+    .flatMap(getOptionLines)
+    .filter((line) => !ownOptions.test(line));
   const view = {
     name: plan.name,
     hasOnePlan: hasOnePlan(plan),
@@ -46,10 +49,17 @@ function toFile(text: string): EmittedFile {
   return { path: 'recover.sh', mode: 0o755, text };
 }
 
-/** In order of execution. If the Swarm turns out to be new, client hosts enter it before they are started. */
+/**
+ * In order of execution. If the Swarm turns out to be new, client hosts enter it before they are started. The re-add
+ * script of the recovery host does the work of all the others.
+ */
 function listRecoveryScripts({ scripts }: Plan): readonly Script[] {
-  const unplanned = scripts.filter(({ role, order }) => role === 'client-swarm' && order === null);
+  const unnumbered = scripts.filter(({ order }) => order === null);
+  const before: Partial<Record<Script['role'], readonly Script[]>> = {
+    clients: unnumbered.filter(({ role }) => role === 'client-swarm'),
+    verify: unnumbered.filter(({ role, host, subject }) => role === 're-add' && subject === host),
+  };
   return scripts
     .filter(({ order }) => order !== null)
-    .flatMap((script) => (script.role === 'clients' ? [...unplanned, script] : [script]));
+    .flatMap((script) => [...(before[script.role] ?? []), script]);
 }

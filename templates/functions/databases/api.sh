@@ -32,12 +32,18 @@ list_lost_instances() {
     done
 }
 
+# Prints a database's tasks as a JSON array, oldest first, or fails.
+get_database_tasks() {
+  local database="$1"
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+}
+
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
 # only the task history tells them apart. An update starts every instance again.
 list_stopped_instances() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nr '
-    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
+  get_database_tasks "${database}" | jq -nr '
+    reduce (input[] | select(.status == "completed")) as $task ([];
       if $task.type == "stop_instance" then . + [$task.instance_id]
       elif $task.type == "start_instance" then . - [$task.instance_id]
       elif $task.type | IN("create", "update") then []
@@ -46,9 +52,11 @@ list_stopped_instances() {
 }
 
 # Prints what earlier scripts recorded about a database, or an empty record:
-#   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
-#   voters   the etcd members at the last update, which are the only ones in patroni.yaml
-#   deleted  the complete spec of a database that had no node left, from the moment its deletion began
+#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
+#   voters          the etcd members at the last update, which are the only ones in patroni.yaml
+#   update          the update that these scripts have sent, until it has succeeded
+#   first_backups   the nodes that have a new backup repository, and no backup in it yet
+#   deleted         the complete spec of a database that had no node left, from the moment its deletion began
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
   local database="$1" database_file="$2"
@@ -57,39 +65,50 @@ get_removal_record() {
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
 
-# Stores the record that is on standard input.
-put_removal_record() {
-  local database="$1"
-  run etcdctl_timed put "plan-recovery/removed/${database}"
+# Applies a jq program to a database's record, in memory and in etcd.
+edit_removal_record() {
+  local database="$1" jq_arguments=("${@:2}")
+  local directory record
+  directory=$(get_database_directory "${database}")
+  record=$(jq -c "${jq_arguments[@]}" "${directory}/record.json")
+  # Change: etcdctl put plan-recovery/removed/<database>
+  run etcdctl_timed put "plan-recovery/removed/${database}" <<<"${record}"
+  echo "${record}" >"${directory}/record.json"
 }
 
-# Prints the directory in memory where load_databases keeps a database's files.
+# Prints the directory in memory where load_database keeps a database's files. It is also the SCRATCH of its job.
 get_database_directory() {
   local database="$1"
-  echo "${SCRATCH}/databases/${database}"
+  echo "${SCRATCH%%/databases/*}/databases/${database}"
 }
 
-# Sets DATABASES to all ids, and writes these files to each database's directory:
+# Sets DATABASES to all ids, HOST_ENTRIES and KEY_ROOT, and loads each database.
+load_databases() {
+  local ids database
+  ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  mapfile -t DATABASES < <(printf '%s' "${ids}")
+  load_host_entries
+  KEY_ROOT=$(get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+  for database in "${DATABASES[@]}"; do load_database "${database}"; done
+}
+
+# Writes these files to the database's directory:
+#   stored.json     the spec in etcd
 #   database.json   the API's response
 #   request.json    an update request that changes nothing
 #   record.json     the removal record
-load_databases() {
-  local ids database directory
-  ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  mapfile -t DATABASES < <(printf '%s' "${ids}")
-  api_get /v1/hosts >"${SCRATCH}/hosts.json" \
-    || die 75 "could not list the hosts at ${RECOVERY_API}" 'run this script again'
-  for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
-    mkdir -p -- "${directory}"
-    get_database "${database}" >"${directory}/database.json" \
-      || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
-    get_stored_value "/database_specs/${database}" \
-      | build_update_request "${directory}/database.json" >"${directory}/request.json" \
-      || die_unreadable "${database}"
-    get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
-      || die_unreadable "${database}"
-  done
+load_database() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  mkdir -p -- "${directory}"
+  get_stored_value "/database_specs/${database}" >"${directory}/stored.json" || die_unreadable "${database}"
+  get_database "${database}" >"${directory}/database.json" \
+    || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
+  build_update_request "${directory}/database.json" <"${directory}/stored.json" >"${directory}/request.json" \
+    || die_unreadable "${database}"
+  get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
+    || die_unreadable "${database}"
 }
 
 die_unreadable() {
@@ -124,11 +143,11 @@ require_valid_update() {
   local directory down users
   directory=$(get_database_directory "${database}")
   down=$(jq -nr --arg removed "${removed_hosts}" '
-    input as $request | input as $database | input as {$hosts}
+    input as $request | input as $database | input as $hosts
     | [($request.spec | .nodes, .services | .[]?.host_ids[]),
       ($database | .instances, .service_instances | .[]?.host_id)]
     | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
-    | unique | join(",")' "${request_file}" "${directory}/database.json" "${SCRATCH}/hosts.json")
+    | unique | join(",")' "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
   if [[ -n "${down}" ]]; then
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
       "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
@@ -137,41 +156,6 @@ require_valid_update() {
     users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}")
     die 78 "database ${database} has a service without a database user" "add --connect-as USER: ${users}"
   fi
-}
-
-# An update can outlast the script, so its task is noted on disk and the next run waits for the same one.
-update_database() {
-  local database="$1" query="$2" request_file="$3"
-  local note_file="${RUN_DIR}/update-${database}" operation="${SELF##*/} ${query}" task='' noted_operation=''
-  if is_listed "${database}" "${OPTIONS[--release]:-}"; then
-    release_database "${database}"
-  elif [[ -s "${note_file}" ]]; then
-    read -r task noted_operation <"${note_file}"
-  fi
-  if [[ "${noted_operation}" != "${operation}" ]]; then
-    task=$(run_api_task POST "/v1/databases/${database}?${query}" "${request_file}")
-    run write_file "${note_file}" <<<"${task} ${operation}"
-  fi
-  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}"
-  run rm -- "${note_file}"
-  require_completed_task "the update of ${database}"
-}
-
-# An update that finished between two runs leaves its note, which would make a later one look finished too.
-forget_finished_updates() {
-  local note_file
-  for note_file in "${RUN_DIR}"/update-*; do
-    if grep -qsF " ${SELF##*/} " "${note_file}"; then run rm -- "${note_file}"; fi
-  done
-}
-
-# No API call cancels an operation that waits for a lost host, but a failed database accepts a new one.
-release_database() {
-  local database="$1"
-  local entry root
-  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
-  root=$(get_key_root)
-  run etcdctl_timed put "${root}/databases/${database}" <<<"${entry}"
 }
 
 # Sends a request, and prints the id of the task that it starts, if any.
@@ -198,11 +182,15 @@ run_api_task() {
 }
 
 wait_for_task() {
-  local subject="$1" path="$2"
+  local subject="$1" path="$2" database="${3:-}"
+  local period remedy="cancel it with GET ${path}/cancel"
+  if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
   if ! poll_until "${DEADLINE_TASK}" "${subject}" finished probe_task "${path}" "${SCRATCH}/task.json"; then
     die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
-      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, add --release DATABASE"
+      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
   fi
+  period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
+  debug "The Control Plane ran ${subject} ${period}"
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.

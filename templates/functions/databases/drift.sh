@@ -48,24 +48,18 @@ Verification will show the remedy"
   fi
 }
 
-# The API cannot delete a database whose instances no longer exist, until its resource state stops listing them.
+# Succeeds if nothing is left of a database but its entry in the restored backup.
+is_deleted_since_backup() {
+  local database="$1"
+  local directory deployed stopped
+  directory=$(get_database_directory "${database}")
+  has_marker from-backup || return 1
+  jq -e '.instances // [] | all(.state == "stopped")' "${directory}/database.json" >/dev/null || return 1
+  deployed=$(list_deployed_databases) && stopped=$(list_stopped_instances "${database}") || return 1
+  [[ -z "${stopped}" ]] && ! is_listed "${database}" "${deployed}"
+}
+
 print_deletion_commands() {
   local database="$1"
-  local key commands tls_options=''
-  key="$(get_key_root)/resource_state/${database}"
-  if ((${#API_TLS[@]} > 0)); then printf -v tls_options '%q ' "${API_TLS[@]}"; fi
-  commands=$(
-    cat <<EOF
-Only if database ${database} was deleted after the backup, run this as root to delete its entry again:
-    cd ${DATA_DIR@Q} && export PATH=${PATH@Q}
-    export ETCDCTL_ENDPOINTS=${ETCDCTL_ENDPOINTS@Q} ETCDCTL_CACERT=certificates/ca.crt
-    export ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
-    export ETCDCTL_USER="\$(jq -r '.etcd_username + ":" + .etcd_password' generated.config.json)"
-    etcdctl get -w json ${key@Q} | jq -r '.kvs[0].value' | base64 -d | gzip -cdf |
-      jq -c '.state.resources |= with_entries(select(.key | test("^monitor|^scheduler|patroni_cluster")))' |
-      etcdctl put ${key@Q}
-    curl ${tls_options}-g -X DELETE '${RECOVERY_API}/v1/databases/${database}?force=true'
-EOF
-  )
-  info "${commands}"
+  info "Only if database ${database} was deleted after the backup, run: bash recover.sh --delete-database ${database}"
 }

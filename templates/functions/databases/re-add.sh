@@ -10,55 +10,113 @@ require_host_joined() {
   wait_for "${DEADLINE_API}" "${host} to be up" up probe_host_entry "${host}"
 }
 
-# Sets REMOVALS to the databases whose instances were on this host's previous disk. The Control Plane still
-# lists these instances, and only rebuilds them after they have been removed.
+# The Control Plane still lists the instances that were on this host's previous disk, and only rebuilds them after they
+# have been removed. Sets REMOVALS to their databases, and DELETIONS to those that have nothing else.
 plan_lost_instance_removals() {
-  local database directory lost record
-  REMOVALS=()
+  local database directory lost
+  REMOVALS=() DELETIONS=()
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")
     lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
-    if [[ -z "${lost}" ]]; then continue; fi
-    if jq -e --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
+    if [[ -n "${lost}" ]]; then require_all_instances_lost "${database}" "${lost}"; fi
+    if is_being_deleted "${database}" || { [[ -n "${lost}" ]] && ! has_node_outside "${database}" "${HOST}"; } \
+      || { is_deletion_confirmed "${database}" && is_deleted_since_backup "${database}"; }; then
+      DELETIONS+=("${database}")
+    elif [[ -z "${lost}" ]]; then
+      continue
+    elif jq -e --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
       "${directory}/database.json" >/dev/null; then
       warn "skipping database ${database}: no other host has a running instance to copy from"
-      continue
+    else
+      plan_removal "${database}" "${HOST}" 'run recover.sh --gone'
+      wait_for_primaries "${database}"
+      REMOVALS+=("${database}")
     fi
-    require_all_instances_lost "${database}" "${lost}"
-    plan_removal "${database}" "${HOST}" 'run recover.sh --gone'
-    REMOVALS+=("${database}")
   done
+  require_consent_to_delete "${DELETIONS[@]}"
+  if ((${#DELETIONS[@]} > 0)); then return 0; fi
   require_equal_survivors "${REMOVALS[@]}"
   for database in "${REMOVALS[@]}"; do
     directory=$(get_database_directory "${database}")
-    record=$(build_removal_record "${directory}")
-    echo "${record}" >"${directory}/record.json"
+    plan_removal_record "${directory}"
   done
 }
 
-# Sets ADDITIONS to the databases that the host was removed from, or whose Patroni is missing an etcd member,
-# and writes addition.json for each.
+# Sets ADDITIONS to the databases that get one of the candidate hosts back, whose Patroni is missing an etcd member, or
+# that are waiting for a first backup.
 plan_additions() {
-  local host="$1"
-  local voters database directory base_file copied=''
+  local candidates="$1"
+  local voters database directory
   voters=$(get_voters)
-  ADDITIONS=()
   for database in "${DATABASES[@]}"; do
+    if is_one_of "${database}" "${RESTORATIONS[@]}"; then continue; fi
     directory=$(get_database_directory "${database}")
-    jq -e --arg host "${host}" --arg voters "${voters}" \
-      '.hosts[$host] or (.voters and $voters / "\n" - .voters != [])' \
-      "${directory}/record.json" >/dev/null || continue
-    base_file="${directory}/removal.json"
-    if [[ ! -e "${base_file}" ]]; then base_file="${directory}/request.json"; fi
-    build_addition_request "${host}" "${directory}/record.json" <"${base_file}" >"${directory}/addition.json"
-    require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
-    if jq -e 'any(.spec.nodes[]; has("source_node"))' "${directory}/addition.json" >/dev/null; then
-      require_source_node "${database}" "${directory}/addition.json"
-      copied+="${copied:+, }${database}"
+    plan_addition "${database}" "${candidates}" "${voters}"
+    if [[ -e "${directory}/addition.json" ]] || jq -e '.first_backups[0]' "${directory}/record.json" >/dev/null; then
+      ADDITIONS+=("${database}")
     fi
-    ADDITIONS+=("${database}")
   done
+}
 
+# Writes added-hosts and addition.json if the database needs an update. All of its hosts return in one.
+plan_addition() {
+  local database="$1" candidates="$2" voters="$3"
+  local directory hosts base_file
+  directory=$(get_database_directory "${database}")
+  hosts=$(jq -r --arg candidates "${candidates}" \
+    '.hosts | keys | map(select(IN($candidates / "\n" | .[]))) | join(",")' "${directory}/record.json")
+  if [[ -z "${hosts}" ]] && ! jq -e --arg voters "${voters}" '.voters and $voters / "\n" - .voters != []' \
+    "${directory}/record.json" >/dev/null; then
+    return 0
+  fi
+  echo "${hosts}" >"${directory}/added-hosts"
+  plan_withdrawal "${database}"
+  base_file=$(get_addition_base "${directory}")
+  build_addition_request "${hosts}" "${directory}/record.json" <"${base_file}" \
+    | assign_new_repositories >"${directory}/addition.json"
+  require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
+  if has_nodes_to_copy "${database}"; then require_source_node "${database}" "${directory}/addition.json"; fi
+}
+
+# Prints the file with the spec that is in force by the time that hosts are added.
+get_addition_base() {
+  local directory="$1"
+  local file
+  for file in "${directory}"/{withdrawal,removal,request}.json; do
+    if [[ -e "${file}" ]]; then break; fi
+  done
+  echo "${file}"
+}
+
+# The Control Plane cannot finish a node whose addition has failed, and may not repeat its copy. So withdrawal.json takes
+# the hosts of that attempt out again.
+plan_withdrawal() {
+  local database="$1"
+  local directory update hosts
+  directory=$(get_database_directory "${database}")
+  update=$(get_noted_update "${database}") || die_unreadable "${database}"
+  hosts=$(jq -r --argjson update "${update:-null}" '
+    select(.update.kind == "withdrawal" or ($update | .kind == "addition" and .outcome == "failed"))
+    | .hosts | with_entries(select(.value.is_being_added)) | keys | join(",")' "${directory}/record.json")
+  if [[ -z "${hosts}" ]]; then return 0; fi
+  build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/withdrawal.json"
+}
+
+has_nodes_to_copy() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e 'any(.spec.nodes[]; has("source_node"))' "${directory}/addition.json" >/dev/null 2>&1
+}
+
+require_paused_writes() {
+  local database copied=''
+  for database in "${ADDITIONS[@]}"; do
+    if has_nodes_to_copy "${database}"; then copied+="${copied:+, }${database}"; fi
+  done
+  for database in "${RESTORATIONS[@]}"; do
+    if has_nodes_to_follow "${database}"; then copied+="${copied:+, }${database}"; fi
+  done
   if [[ -z "${copied}" ]]; then return 0; fi
   warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"
   if [[ -z "${OPTIONS['--writes-paused']:-}" ]]; then
@@ -67,27 +125,30 @@ plan_additions() {
   fi
 }
 
-# Adds the host to the request on standard input wherever the removal record had it. Everything else in the
+# Adds the hosts to the request on standard input wherever the removal record had them. Everything else in the
 # current spec is kept. A node that has no other host is copied from a source node.
 build_addition_request() {
-  local host="$1" record_file="$2"
-  jq -c --arg host "${host}" --slurpfile record "${record_file}" --arg chosen "${OPTIONS['--source-node']:-}" '
-    def add_host($saved; key):
+  local hosts="$1" record_file="$2"
+  jq -c --arg hosts "${hosts}" --slurpfile record "${record_file}" --arg chosen "${OPTIONS['--source-node']:-}" '
+    def add_host($host; $saved; key):
       reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
         if any(.[]?; key == ($item | key)) then
-          map(if key == ($item | key) then .host_ids |= . - [$host] + [$host] else . end)
+          map(if key == ($item | key) then .host_ids |= . + ([$host] - .) else . end)
         else . + [$item | .host_ids = [$host]] end);
 
-    $record[0].hosts[$host] as $saved
-    | .spec.nodes |= add_host($saved.nodes; .name)
-    | .spec.services |= add_host($saved.services; .service_id)
-    | [.spec.nodes[].name] as $nodes
-    | [.spec.nodes[] | select(.host_ids == [$host]).name | select(IN($saved.nodes[]?.name))] as $new
-    | (if $chosen != "" then $chosen else $saved.source_node end) as $source
+    [.spec.nodes[].name] as $existing
+    | [$hosts / "," | .[] | {host: .} + $record[0].hosts[.]] as $entries
+    | reduce $entries[] as {$host, $nodes, $services} (.;
+      .spec.nodes |= add_host($host; $nodes; .name) | .spec.services |= add_host($host; $services; .service_id))
+    | [.spec.nodes[].name] as $nodes | ($nodes - $existing) as $new
+    # Hosts that were removed at different times may name different survivors.
+    | ([$entries[].source_node | select(. == null or IN($existing[]))] | unique) as $recorded
+    | (if $chosen != "" then $chosen elif $existing[1] == null then $existing[0]
+      elif $recorded[1] == null then $recorded[0] else null end) as $source
     | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config))
     # A new node would inherit this setting and start from an old backup.
     | if $new != [] then del(.spec.restore_config) else . end
-    | reduce ($saved.services[]? | select(.database_connection.target_nodes)) as $service (.;
+    | reduce ($entries[].services[]? | select(.database_connection.target_nodes)) as $service (.;
       (.spec.services[]? | select(.service_id == $service.service_id).database_connection.target_nodes) |= (
         (. // []) | . + ($service.database_connection.target_nodes - . | map(select(IN($new[]))))
         | map(select(IN($nodes[])))))'
@@ -112,6 +173,7 @@ select_databases() {
   if [[ -z "${named}" ]]; then return 0; fi
   for database in ${named//,/ }; do
     if ! is_one_of "${database}" "${DATABASES[@]}"; then
+      if is_listed "${database}" "$(list_requested_restorations)"; then continue; fi
       die 64 "there is no database ${database}" "choose from: ${DATABASES[*]}"
     fi
     if ! is_one_of "${database}" "${selected[@]}"; then selected+=("${database}"); fi
@@ -120,34 +182,93 @@ select_databases() {
 }
 
 describe_addition() {
-  local database="$1" host="$2"
-  local directory
+  local database="$1"
+  local directory hosts
   directory=$(get_database_directory "${database}")
-  jq -nr --arg database "${database}" --arg host "${host}" '
-    if input.hosts[$host] then
-      [input.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $host))
-        | if .service_id then "service \(.service_id)"
-          elif .source_node then "node \(.name), copied from \(.source_node)"
-          else "a replica of \(.name)" end]
-      | "Add \($host) to database \($database): \(join("; "))"
-    else "Update the etcd members in the Patroni configuration of database \($database)" end' \
-    "${directory}/record.json" "${directory}/addition.json"
+  if [[ ! -e "${directory}/addition.json" ]]; then
+    echo "Take the first backups of database ${database}"
+    return
+  fi
+  hosts=$(<"${directory}/added-hosts")
+  if [[ -e "${directory}/removal.json" ]]; then printf '%s. ' "$(describe_removal "${database}")"; fi
+  if [[ -e "${directory}/withdrawal.json" ]]; then printf 'Delete what the failed attempt has added. '; fi
+  jq -r --arg database "${database}" --arg hosts "${hosts}" '
+    ($hosts / ",") as $hosts
+    | [.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $hosts[]))
+      | if .service_id then "service \(.service_id)"
+        elif has("source_node") | not then "a replica of \(.name)"
+        else "node \(.name), copied from \(.source_node)"
+          + if .backup_config.repositories[0] then ", with a new backup repository" else "" end end] as $parts
+    | if $hosts == [] then "Update the etcd members in the Patroni configuration of database \($database)"
+      else "Add \($hosts | join(", ")) to database \($database): \($parts | join("; "))" end' \
+    "${directory}/addition.json"
 }
 
-add_database_host() {
-  local database="$1" host="$2"
-  local directory voters record
+rebuild_database() {
+  local database="$1"
+  local directory
   directory=$(get_database_directory "${database}")
-  voters=$(get_voters)
-  # The Control Plane may not repeat the copy for a node that a failed update has already created.
-  if jq -e --arg host "${host}" --arg released "${OPTIONS[--release]:-}" \
-    '(.state == "failed" or IN(.id; $released / "," | .[])) and any(.spec.nodes[]; .host_ids == [$host])' \
-    "${directory}/database.json" >/dev/null && [[ ! -e "${directory}/removal.json" ]]; then
-    add_repair_note "${database}" "an earlier attempt to add ${host} did not finish, so its copy may be incomplete"
+  # Rarely: the recovery host is a new machine
+  if [[ -e "${directory}/removal.json" ]]; then remove_database_hosts "${database}"; fi
+  # Rarely: an earlier attempt has failed
+  if [[ -e "${directory}/withdrawal.json" ]]; then
+    # Irreversible: POST ${RECOVERY_API}/v1/databases/<database> (deletes the half-added instances)
+    update_database "${database}" withdrawal ''
+    edit_removal_record "${database}" 'del(.update)'
   fi
+  if [[ -e "${directory}/addition.json" ]]; then add_database_hosts "${database}"; fi
+  # When: the database has backups
+  take_first_backups "${database}"
+}
+
+add_database_hosts() {
+  local database="$1"
+  local directory hosts voters base_file added
+  directory=$(get_database_directory "${database}")
+  hosts=$(<"${directory}/added-hosts")
+  voters=$(get_voters)
+  base_file=$(get_addition_base "${directory}")
+  # A host that somebody else has put back must survive a withdrawal.
+  added=$(jq -r --arg hosts "${hosts}" '$hosts / "," - [.spec | .nodes, .services | .[]?.host_ids[]] | join(",")' \
+    "${base_file}")
+  if [[ "${added}" != "${hosts}" ]] && jq -e '.state == "failed"' "${directory}/database.json" >/dev/null; then
+    add_repair_note "${database}" "an earlier attempt to add ${hosts} did not finish, so its copy may be incomplete"
+  fi
+  edit_removal_record "${database}" --slurpfile request "${directory}/addition.json" \
+    --arg added "${added}" '.hosts[$added / "," | .[]].is_being_added = true
+    | .first_backups += [$request[0].spec.nodes[] | select(.source_node and .backup_config.repositories[0]).name]'
   # Without force_update, instances whose spec is unchanged keep their old list of etcd members.
-  update_database "${database}" force_update=true "${directory}/addition.json"
-  record=$(jq -c --arg host "${host}" --arg voters "${voters}" 'del(.hosts[$host]) | .voters = $voters / "\n"' \
-    "${directory}/record.json")
-  put_removal_record "${database}" <<<"${record}"
+  # Change: POST ${RECOVERY_API}/v1/databases/<database>?force_update=true
+  update_database "${database}" addition force_update=true
+  report_reset_services "${database}" "${hosts}"
+  edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" \
+    'del(.update, .hosts[$hosts / "," | .[]]) | .voters = $voters / "\n"'
+}
+
+# An MCP server keeps its tokens and users on its host's disk, and the API takes new ones only for a new service.
+report_reset_services() {
+  local database="$1" hosts="$2"
+  local directory services
+  directory=$(get_database_directory "${database}")
+  services=$(jq -r --arg hosts "${hosts}" '[.spec.services[]? | select(.service_type == "mcp")
+    | "\(.service_id) on \(.host_ids[] | select(IN($hosts / "," | .[])))"] | join(", ")' "${directory}/addition.json")
+  if [[ -n "${services}" ]]; then
+    warn "database ${database}: service ${services} has lost its tokens and users. Create them again"
+  fi
+}
+
+# Prints what host removals have left to do for a database, one item per line.
+list_missing_redundancy() {
+  local database="$1" database_file="$2" voters="$3"
+  local retired
+  retired=$(etcdctl_timed get --prefix --keys-only plan-recovery/retired/) || return
+  get_removal_record "${database}" "${database_file}" \
+    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg retired "${retired}" '
+      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
+      | (($removed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
+          | "\(.) was removed: once it has joined again, run bash recover.sh here"),
+        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
+          | "Patroni does not know etcd member \(.): run bash recover.sh here"),
+        (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
+          | "\(.) has no backup yet: run bash recover.sh here")'
 }

@@ -1,23 +1,48 @@
 # Removes a permanently lost host from its databases and from the cluster.
 
-# The API also removes a host that is running, so this is checked here.
-require_host_down() {
-  local host="$1" address="$2" ports=("${@:3}")
-  local state
-  state=$(probe_api "${API_URL_OF["${host}"]}")
-  if [[ "${state}" == 'serving' ]]; then
-    die 78 "${host} is running and serves a cluster" \
-      'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
-  fi
-  # An uninitialized Control Plane at this address is the replacement machine.
-  if [[ "${state}" != 'uninitialized' ]] \
-    && ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" \
-      closed probe_ports "${address}" "${ports[@]}"; then
-    die 75 "${host} is still listening on ${LAST_STATE}" \
-      'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
-  fi
-  # A host stays healthy in the API for 30 s after it stops.
-  wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" 'down|absent' probe_host_entry "${host}"
+# The API also removes a host that is running, so this is checked here: at first, and again before each removal.
+require_hosts_down() {
+  local hosts="$1"
+  local host states fix='run bash recover.sh there. To remove it anyway, stop its Control Plane first'
+  # A host that is off only shows by a timeout, so all are probed at once.
+  states=$(
+    for host in ${hosts//,/ }; do echo "${host}=$(probe_lost_host "${host}")" & done
+    wait
+  )
+  for host in ${hosts//,/ }; do
+    if ! is_listed "${host}=closed" "${states}"; then
+      if ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" 'closed|serving|uninitialized' \
+        probe_lost_host "${host}"; then
+        die 75 "${host} is still listening on ${LAST_STATE}" "${fix}"
+      elif [[ "${LAST_STATE}" == 'serving' ]]; then
+        die 78 "${host} is running and serves a cluster" "${fix}"
+      fi
+    fi
+    # A host stays healthy in the API for 30 s after it stops.
+    wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" 'down|absent' probe_host_entry "${host}"
+  done
+}
+
+# Prints closed, serving, uninitialized (which is its replacement), or the endpoints that accept connections.
+# A host that the inventory lacks is probed at the addresses in its entry, on this host's ports.
+probe_lost_host() {
+  local host="$1"
+  local api_url="${API_URL_OF["${host}"]:-${API_URL}}" addresses address url listening state
+  local -a endpoints=()
+  addresses="${ADDRESSES_OF["${host}"]:-$(get_host_field "${host}" '.peer_addresses[]?')}"
+  for address in ${addresses}; do
+    for url in "${api_url}" "${PEER_URL_OF["${host}"]:-${PEER_URL}}" ${CLIENT_URL_OF["${host}"]:-}; do
+      endpoints+=("$(get_url_at "${url}" "${address}")")
+    done
+  done
+  listening=$(get_listening 1.3 "${endpoints[@]}") # allows for one lost packet
+  for address in ${addresses}; do
+    url=$(get_url_at "${api_url}" "${address}")
+    if is_listed "${url}" "${listening}" && state=$(probe_api "${url}") && [[ "${state}" != 'unknown' ]]; then
+      listening="${state}"
+    fi
+  done
+  echo "${listening:-closed}"
 }
 
 exit_if_removed() {
@@ -26,14 +51,6 @@ exit_if_removed() {
   state=$(probe_host_entry "${host}")
   members=$(get_members_of "${host}")
   if [[ "${state}" == 'absent' && -z "${members}" ]]; then exit_already_done; fi
-}
-
-# Prints closed, or the endpoints that accept connections.
-probe_ports() {
-  local address="$1" ports=("${@:2}")
-  local listening
-  listening=$(get_listening 3 "${ports[@]/#/${address}:}")
-  echo "${listening:-closed}"
 }
 
 # Prints up, down, absent or unknown.
@@ -45,35 +62,45 @@ probe_host_entry() {
     || echo unknown
 }
 
-# Finds the databases that have anything on the given hosts, and checks all of their updates before the first one is
-# sent. Sets REMOVALS to those with a surviving node, and DELETIONS to the rest. A named host that is up stays.
-plan_removals() {
+# Prints those of the named hosts that the cluster lists as down. A named host that is up stays.
+select_lost_hosts() {
   local named_hosts="$1"
+  jq -r --arg named "${named_hosts}" '
+    $named / "," - [""] - map(select(.status.state | IN("unreachable", "unknown") | not).id) | unique | join(",")' \
+    <<<"${HOST_ENTRIES}"
+}
+
+# Finds the databases that have anything on the lost hosts, and checks all of their updates before the first one is
+# sent. Sets REMOVALS to those with a surviving node, and DELETIONS to the rest.
+plan_removals() {
+  local lost_hosts="$1"
   local database directory hosts lost
+  local -a promoting=()
   REMOVALS=() DELETIONS=()
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")
-    hosts=$(jq -nr --arg named "${named_hosts}" '
-      ($named / "," - [input.hosts[] | select(.status.state | IN("unreachable", "unknown") | not).id]) as $gone
-      | [input | (.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
-      | map(select(IN($gone[]))) | unique | join(",")' "${SCRATCH}/hosts.json" "${directory}/database.json")
-    if [[ -z "${hosts}" ]]; then continue; fi
+    hosts=$(jq -r --arg lost "${lost_hosts}" '
+      [(.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
+      | map(select(IN($lost / "," | .[]))) | unique | join(",")' "${directory}/database.json")
+    if [[ -z "${hosts}" ]] && has_node_outside "${database}" "${HOST}"; then continue; fi
     # If this host is a new machine, its own missing instances would make the update fail.
     lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
     if [[ -n "${lost}" ]]; then
       require_all_instances_lost "${database}" "${lost}"
       warn "database ${database} has no data on ${HOST}, so ${HOST} leaves it too. If a disk is only unmounted, mount it first"
-      hosts+=",${HOST}"
+      hosts+="${hosts:+,}${HOST}"
     fi
     if is_being_deleted "${database}" || ! has_node_outside "${database}" "${hosts}"; then
       DELETIONS+=("${database}")
-    else
+    elif [[ -n "${hosts}" ]]; then
       plan_removal "${database}" "${hosts}" 'add --also'
-      REMOVALS+=("${database}")
+      if is_awaiting_promotion "${database}"; then promoting+=("${database}"); else REMOVALS+=("${database}"); fi
     fi
   done
   require_consent_to_delete "${DELETIONS[@]}"
+  for database in "${REMOVALS[@]}"; do wait_for_primaries "${database}"; done
   require_equal_survivors "${REMOVALS[@]}"
+  REMOVALS+=("${promoting[@]}") # They go last, and their own jobs wait and compare.
 }
 
 # A host can only leave a database as a whole, which must not cost it an instance that still has its data.
@@ -93,23 +120,52 @@ require_all_instances_lost() {
 # update, because an update for one would wait forever for the others.
 plan_removal() {
   local database="$1" hosts="$2" fix_for_lost_host="$3"
-  local directory state
+  local directory
   directory=$(get_database_directory "${database}")
-  if ! jq -e 'any(.hosts[]; has("etcd_mode"))' "${SCRATCH}/hosts.json" >/dev/null; then
+  if ! jq -e 'any(has("etcd_mode"))' <<<"${HOST_ENTRIES}" >/dev/null; then
     die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
       'upgrade the Control Plane first'
   fi
   echo "${hosts}" >"${directory}/removed-hosts"
   build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/removal.json"
   require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
+}
 
-  # Promoting a replica takes about a minute, and an update fails until then. A failed database may never
-  # get a primary, so its update is attempted regardless.
+is_awaiting_promotion() {
+  local database="$1"
+  local directory state
+  directory=$(get_database_directory "${database}")
+  jq -e 'any(.spec.nodes[]; .host_ids[1])' "${directory}/request.json" >/dev/null || return 1
+  state=$(probe_primaries "${database}" "${directory}/removal.json")
+  [[ "${state}" != 'ready' ]]
+}
+
+# An update fails while a node has no primary. A failed database may never get one, so its update is attempted regardless.
+wait_for_primaries() {
+  local database="$1"
+  local directory state
+  directory=$(get_database_directory "${database}")
   state=$(jq -r .state "${directory}/database.json")
-  if [[ "${state}" =~ ^(available|degraded)$ ]] && ! is_listed "${database}" "${OPTIONS[--release]:-}"; then
+  if is_one_of "${state}" available degraded && ! is_released "${database}"; then
     wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
       probe_primaries "${database}" "${directory}/removal.json"
   fi
+}
+
+# Since Control Plane 1.0, removing a host updates every database that can be modified, and so waits for all their hosts.
+require_removable_host() {
+  local lost_hosts="$1"
+  local version database directory
+  version=$(api_get /v1/version | jq -nr 'input.version // ""') \
+    || die 75 "could not read the Control Plane's version from ${RECOVERY_API}" 'run this script again'
+  if [[ ! "${version}" =~ ^v?[1-9][0-9]*\. ]]; then return 0; fi
+  load_databases
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    if jq -e '.state | IN("available", "degraded", "failed")' "${directory}/database.json" >/dev/null; then
+      require_valid_update "${database}" "${directory}/request.json" "${lost_hosts}" 'add --also'
+    fi
+  done
 }
 
 # Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
@@ -121,18 +177,20 @@ build_removal_request() {
     | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))'
 }
 
-# Prints the removal record with an entry for each host that is leaving. After a failed update the spec no
-# longer lists them, so a retry keeps the first entries.
-build_removal_record() {
+# Adds an entry to record.json for each host that is leaving. After a failed update the spec no longer lists them, so a
+# retry keeps the first entries.
+plan_removal_record() {
   local directory="$1"
-  local hosts voters
+  local hosts voters record
   hosts=$(<"${directory}/removed-hosts")
   voters=$(get_voters)
-  jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
-    input as {$spec} | input as {$source_node} | input | .voters = $voters / "\n"
+  record=$(jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
+    input as {$spec} | input as {$instances} | input as {$source_node} | input | .voters = $voters / "\n"
     | reduce ($spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))) as $host (.;
-      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node})' \
-    "${directory}/request.json" "${directory}/comparison.json" "${directory}/record.json"
+      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node,
+        instances: [$instances[]? | select(.host_id == $host).id]})' \
+    "${directory}"/{request,database,comparison,record}.json)
+  echo "${record}" >"${directory}/record.json"
 }
 
 # Saves every database's spec, without secrets, as it was before the first removal.
@@ -164,14 +222,45 @@ describe_removal() {
 
 remove_database_hosts() {
   local database="$1"
-  local directory hosts findings record
+  local directory hosts others findings
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
+  if [[ ! -e "${directory}/comparison.json" ]]; then
+    wait_for_primaries "${database}"
+    require_equal_survivors "${database}"
+  fi
+  others=$(select_lost_hosts "${hosts}")
+  require_hosts_down "${others}"
   findings=$(jq -r '.findings[]' "${directory}/comparison.json")
   if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
-  record=$(build_removal_record "${directory}")
-  put_removal_record "${database}" <<<"${record}"
-  update_database "${database}" "remove_host=${hosts//,/'&remove_host='}" "${directory}/removal.json"
+  plan_removal_record "${directory}"
+  # Irreversible: POST ${RECOVERY_API}/v1/databases/<database>?remove_host=... (drops the nodes on the lost hosts)
+  update_database "${database}" removal "remove_host=${hosts//,/'&remove_host='}"
+  edit_removal_record "${database}" 'del(.update)'
+}
+
+revoke_removed_logins() {
+  local lost_hosts="$1"
+  local database directory instances
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    instances=$(jq -r --arg lost "${lost_hosts}" '.hosts[$lost / "," | .[]].instances[]?' "${directory}/record.json")
+    revoke_logins "${instances}"
+  done
+}
+
+# The Control Plane leaves the etcd users of lost instances behind. With one, an old disk could boot into a writable
+# primary.
+revoke_logins() {
+  local instances="$1"
+  local instance users
+  for instance in ${instances}; do
+    # Irreversible: etcdctl user delete instance-<instance>
+    if run etcdctl_timed user delete "instance-${instance}"; then continue; fi
+    if ! users=$(etcdctl_timed user list) || is_listed "instance-${instance}" "${users}"; then
+      die 75 "could not delete the etcd user instance-${instance}" 'run this script again'
+    fi
+  done
 }
 
 # Verification repeats the note until the operator deletes its file.
@@ -184,17 +273,46 @@ add_repair_note() {
 # Also removes the etcd member that a failed join left behind.
 remove_host_entry() {
   local host="$1"
-  local member_ids member_id state task=''
-  forget_finished_updates
+  local state task=''
   state=$(probe_host_entry "${host}")
-  if [[ "${state}" != 'absent' ]]; then task=$(run_api_task DELETE "/v1/hosts/${host}"); fi
+  if [[ "${state}" != 'absent' ]]; then
+    # Other steps have changed things by now, so a refusal is only a temporary failure.
+    (require_hosts_down "${host}") || exit 75
+    (require_removable_host "${host}") || exit 75
+    # Change: etcdctl del plan-recovery/retired/${host}
+    run etcdctl_timed del "plan-recovery/retired/${host}"
+    # Irreversible: DELETE ${RECOVERY_API}/v1/hosts/${host}
+    task=$(run_api_task DELETE "/v1/hosts/${host}")
+  fi
   if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
     wait_for_task "the removal of ${host}" "/v1/hosts/${host}/tasks/${task}"
     require_completed_task "the removal of ${host}"
   fi
   wait_for "${DEADLINE_TASK}" "${host} to leave the host list" absent probe_host_entry "${host}"
+  remove_etcd_member "${host}"
+}
+
+remove_etcd_member() {
+  local host="$1"
+  local member_ids member_id
   member_ids=$(get_members_of "${host}" | awk '{ print $1 }')
   for member_id in ${member_ids}; do
+    # Irreversible: etcdctl member remove <the member of ${host}>
     run etcdctl_timed member remove "${member_id}"
   done
+}
+
+# Succeeds if --retire names the host, and the cluster does not know yet that it will not be replaced.
+is_retirement_pending() {
+  local host="$1"
+  local retired
+  is_listed "${host}" "${OPTIONS[--retire]:-}" || return 1
+  retired=$(etcdctl_timed get --print-value-only "plan-recovery/retired/${host}") || retired=''
+  [[ -z "${retired}" ]]
+}
+
+record_retirement() {
+  local host="$1"
+  # Change: etcdctl put plan-recovery/retired/${host}
+  run etcdctl_timed put "plan-recovery/retired/${host}" <<<yes
 }

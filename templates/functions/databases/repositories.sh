@@ -1,0 +1,48 @@
+# pgBackRest keeps a node's backups in BASE_PATH/databases/DATABASE/REPOSITORY_ID/NODE, and refuses to share that place
+# with another Postgres cluster. So a rebuilt node gets a new repository id, and the old backups stay where they are.
+
+has_backup_repository() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json" >/dev/null
+}
+
+# Gives each node of the request on standard input that is copied or restored its own backup settings, with new ids.
+# A failed attempt leaves its stanza behind, so every attempt has other ids.
+assign_new_repositories() {
+  local now
+  now=$(date -u +%Y%m%d-%H%M%S)
+  jq -c --arg now "${now}" '
+    def renamed: [to_entries[] | .value + {id: "rebuilt-\($now)-\(.key + 1)"}];
+    .spec.backup_config as $inherited | has("id") as $is_creation
+    | (.spec.nodes[] | select($is_creation or has("source_node"))) |= (
+      (.backup_config // $inherited) as $config
+      | if $config.repositories[0] then .backup_config = ($config | .repositories |= renamed) else . end)'
+}
+
+# Until its first backup, the WAL that a node archives cannot be restored.
+take_first_backups() {
+  local database="$1"
+  local directory nodes node task
+  directory=$(get_database_directory "${database}")
+  nodes=$(jq -r '.first_backups // [] | unique[]' "${directory}/record.json")
+  if [[ -z "${nodes}" ]]; then return 0; fi
+  get_database "${database}" >"${directory}/status.json" || die_unreadable "${database}"
+  wait_for "${DEADLINE_API}" "the nodes of ${database}" ready probe_primaries "${database}" "${directory}/status.json"
+  echo '{"type": "full"}' >"${directory}/backup.json"
+  for node in ${nodes}; do
+    if jq -e --arg node "${node}" 'IN(.spec.nodes[].name; $node)' "${directory}/status.json" >/dev/null; then
+      info "Taking the first backup of node ${node} of database ${database}"
+      task=$(get_database_tasks "${database}" | jq -r --arg node "${node}" \
+        'map(select(.type == "node_backup" and .node_name == $node)) | last | select(.status == "running").task_id')
+      if [[ -z "${task}" ]]; then
+        # Change: POST ${RECOVERY_API}/v1/databases/<database>/nodes/<node>/backups
+        task=$(run_api_task POST "/v1/databases/${database}/nodes/${node}/backups" "${directory}/backup.json")
+      fi
+      wait_for_task "the backup of ${database} ${node}" "/v1/databases/${database}/tasks/${task}"
+      require_completed_task "the backup of ${database} ${node}"
+    fi
+    edit_removal_record "${database}" --arg node "${node}" '.first_backups -= [$node]'
+  done
+}

@@ -1,0 +1,53 @@
+# Replaces a host of a cluster that has kept its quorum. Phases 1 to 4 are not needed then, but the later scripts
+# look for the announcement that phase 4 makes.
+
+# Like require_restored_cluster, but also accepts a cluster that this plan has not restored, and sets IS_UNANNOUNCED.
+require_cluster_with_quorum() {
+  local published
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  published=$(get_published_recovery_id) \
+    || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again in a minute'
+  if [[ "${published}" == "${PLAN}"-* ]]; then
+    require_restored_cluster
+    return
+  fi
+  select_latest_run
+  require_no_partial_rollback
+  if [[ -d "${RUN_DIR}" ]]; then select_next_run; fi
+  require_no_unfinished_recovery
+  require_undivided_cluster "${published}"
+  IS_UNANNOUNCED='yes'
+}
+
+# Another bundle's recovery may be under way, with this host in the restored cluster or still in the old one.
+require_undivided_cluster() {
+  local published="$1"
+  local voters host other
+  load_host_entries
+  voters=$(get_voters)
+  survey_servers "${OTHER_SERVERS[@]}"
+  for host in "${OTHER_SERVERS[@]}"; do
+    if is_registered "${host}" && ! is_listed "${host}" "${voters}"; then
+      die 78 "${host} is not a voting member, so a recovery may be unfinished" \
+        'finish it with the recover.sh at the top of the bundle that began it'
+    fi
+    if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
+    other=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id) \
+      || die 75 "could not tell whether ${host} serves the same cluster" 'run this script again in a minute'
+    if [[ "${other}" != "${published}" ]]; then
+      die 78 "split brain: ${host} and ${HOST} serve different clusters" \
+        'run bash recover.sh, without options, on the servers that have not rejoined since the recovery'
+    fi
+  done
+}
+
+announce_replacement() {
+  local suffix
+  suffix=$(openssl rand -hex 6)
+  run mkdir -p -- "${RUN_DIR}"
+  set_marker superseded # There is nothing to roll back, and a later quorum loss begins a recovery of its own.
+  set_marker quorum-intact
+  record_database_state
+  # Change: etcdctl put plan-recovery ...
+  run etcdctl_timed put plan-recovery "${RUN_DIR##*/}.${suffix}"
+}

@@ -1,0 +1,141 @@
+// @module-tag slow
+
+// The irreversible steps of a removal check the present, and not only what the preflight checks saw.
+
+import { createServer } from 'node:http';
+import { expect, onTestFinished, test } from 'vitest';
+import { type Cluster, type Database, readRecording, setHostState } from './cluster.ts';
+import { expectExit, startHost } from './host.ts';
+
+const update = 'POST /v1/databases/db1?remove_host=host-2';
+const removal = 'DELETE /v1/hosts/host-2';
+
+async function loseHost2() {
+  const host = await startHost();
+  setHostState(host.cluster, 'host-2', 'unreachable');
+  host.cluster.progress = { n1: { n2: 5 }, n3: { n2: 5 } };
+  return { ...host, remove: (...args: string[]) => host.run('remove-host-2', '--apply', ...args) };
+}
+
+function startControlPlane(address: string, port: number): void {
+  const server = createServer((_, response) => response.end('{}')).listen(port, address);
+  onTestFinished(() => void server.close());
+}
+
+/** Adds db2, whose updates succeed without changing it. */
+function addDatabase(cluster: Cluster, model: Database = cluster.database): Database {
+  const database: Database = { ...structuredClone(model), id: 'db2' };
+  cluster.etcd.set('/database_specs/db2', JSON.stringify(database.spec));
+  cluster.etcd.set('/resource_state/db2', cluster.etcd.get('/resource_state/db1') ?? '');
+  cluster.overrides.set('GET /v1/databases', [200, { databases: [database, cluster.database] }]);
+  cluster.overrides.set('GET /v1/databases/db2', [200, database]);
+  cluster.overrides.set(update.replace('db1', 'db2'), [200, { task: { task_id: 't' } }]);
+  return database;
+}
+
+test('a host that --also names must be down too', async () => {
+  const { cluster, remove, port } = await loseHost2();
+  setHostState(cluster, 'host-3', 'unreachable');
+  startControlPlane('127.0.0.3', port);
+  expectExit(await remove('--also', 'host-3'), 78, 'host-3 is running');
+  expect(cluster.changes).toEqual([]);
+});
+
+test.each([
+  ['GET /v1/version', []],
+  [update, [update]],
+])('a host that comes back at %s loses nothing more', async (moment, changes) => {
+  const { cluster, remove, port } = await loseHost2();
+  cluster.onRequest = (request) => {
+    if (request === moment) startControlPlane('127.0.0.2', port);
+  };
+  expectExit(await remove(), 75, 'host-2 is running');
+  expect(cluster.changes).toEqual(changes);
+});
+
+test('a spec that has changed since it was read is not overwritten', async () => {
+  const { cluster, remove } = await loseHost2();
+  addDatabase(cluster);
+  cluster.onRequest = (request) => {
+    if (request.startsWith('POST /v1/databases/db2')) {
+      cluster.database.spec.nodes.push({ name: 'n4', host_ids: ['host-3'] });
+    }
+  };
+  expectExit(await remove('--parallel', '1'), 75, 'the spec of database db1 has changed');
+  expect(cluster.changes).toEqual([update.replace('db1', 'db2')]);
+});
+
+test('databases are updated at the same time', async () => {
+  const { cluster, remove } = await loseHost2();
+  addDatabase(cluster);
+  // Neither task finishes until both have started.
+  const running = { status: 'running' };
+  const tasks = ['db1', 'db2'].map((id) => `GET /v1/databases/${id}/tasks/t`);
+  for (const task of tasks) cluster.overrides.set(task, [200, running]);
+  cluster.onRequest = () => {
+    if (cluster.changes.length === 2) running.status = 'completed';
+  };
+  expectExit(await remove(), 0);
+});
+
+test('a database that waits for a promotion holds up no other', async () => {
+  const { cluster, remove } = await loseHost2();
+  const { instances } = addDatabase(cluster, readRecording('healthy-with-replicas'));
+  for (const instance of instances) instance.postgres = { role: 'replica' };
+  expectExit(await remove('--parallel', '1'), 75, 'no primary on', 'Not finished: db2');
+  expect(cluster.changes).toEqual([update]);
+});
+
+test('--release cancels the stuck task, and its rerun waits for the same update', async () => {
+  const { cluster, remove } = await loseHost2();
+  const requests: string[] = [];
+  cluster.onRequest = (request) => void requests.push(request);
+  cluster.database.state = 'restoring';
+  cluster.etcd.set('/databases/db1', '{"state":"restoring"}');
+  cluster.tasks = [{ task_id: 'a', type: 'restore', status: 'running' }];
+  cluster.overrides.set('GET /v1/databases/db1/tasks/a', [200, { status: 'canceling' }]);
+  cluster.task = { status: 'running' };
+  expectExit(await remove('--release', 'db1'), 75, 'Cancelled task a', 'tasks/t/cancel');
+  expectExit(await remove('--release', 'db1'), 75, 'keep waiting');
+  expect(requests.filter((request) => /cancel|POST/u.test(request))).toEqual([
+    'GET /v1/databases/db1/tasks/a/cancel',
+    update,
+  ]);
+});
+
+test('an update whose response was lost is not sent again', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.overrides.set(update, [0, '']);
+  expectExit(await remove(), 75, 'no response');
+  cluster.database.spec = cluster.bodies[0]?.spec ?? cluster.database.spec;
+  cluster.tasks = [{ task_id: 't', type: 'update', status: 'running' }];
+  expectExit(await remove(), 0);
+  expect(cluster.changes).toEqual([update, removal]);
+});
+
+test('the host stays until its instances have lost their etcd logins', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.failingCommand = ' user ';
+  expectExit(await remove(), 75, 'could not delete the etcd user');
+  expect(cluster.changes).toEqual([update]);
+  Object.assign(cluster, { failingCommand: null, commands: [] });
+  expectExit(await remove(), 0);
+  expect(cluster.commands.join('\n').match(/user delete .*/gu)).toEqual([
+    'user delete instance-db1-n2-9ptayhma',
+  ]);
+});
+
+test('Control Plane 1.0 removes no host while the host of another database is down', async () => {
+  const { cluster, remove } = await loseHost2();
+  const { database } = cluster;
+  database.spec.nodes.splice(1, 1);
+  database.instances.splice(1, 1);
+  setHostState(cluster, 'host-3', 'unreachable');
+  cluster.overrides.set('GET /v1/version', [500, {}]);
+  expectExit(await remove(), 75, 'version');
+  cluster.overrides.set('GET /v1/version', [200, { version: 'v1.0.0' }]);
+  expectExit(await remove(), 78, 'db1 is also on host-3');
+  expect(cluster.changes).toEqual([]);
+  cluster.overrides.set('GET /v1/version', [200, { version: 'v0.10.0' }]);
+  expectExit(await remove(), 0);
+});

@@ -1,0 +1,127 @@
+// Incidents in which hosts are destroyed. The operator types only what recover.sh has printed.
+
+import assert from 'node:assert/strict';
+import { basename, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { handOverToken, hostOf } from '../cluster.ts';
+import { copyIn, rootOf, run, until } from '../machines.ts';
+import { lose, replaceHost, twoOfThree } from '../stage.ts';
+import { pullPostgres } from './cluster.ts';
+import { type Database, query, runTask, withBackups } from './databases.ts';
+import type { Incident } from './incident.ts';
+import { type Situation, takeBackup } from './situations.ts';
+
+const db1: Database = {
+  id: 'db1',
+  nodes: [1, 2, 3].map((n) => ({ name: `n${n}`, port: 5432, host_ids: [`host-${n}`] })),
+  spec: withBackups,
+};
+const db2: Database = {
+  id: 'db2',
+  nodes: [{ name: 'n1', port: 5433, host_ids: ['host-1', 'host-3'] }],
+};
+
+export const replacements: readonly Situation[] = [
+  { name: 'destroyed', run: twoHostsAreDestroyed, databases: [db1, db2] },
+  { name: 'quorum-kept', run: oneHostIsDestroyed, databases: [db1] },
+  { name: 'site-lost', run: siteIsLost, databases: [db1] },
+];
+
+async function twoHostsAreDestroyed(incident: Incident): Promise<void> {
+  await destroy(incident, twoOfThree);
+  await followAdvice(incident, 'host-1', '--fenced host-2,host-3 --gone host-2,host-3');
+  await requireArchivedWal(incident);
+}
+
+/** The first addition is interrupted by the operator, and then fails for lack of a repository. */
+async function oneHostIsDestroyed(incident: Incident): Promise<void> {
+  const { cluster, type } = incident;
+  await incident.pauseWrites();
+  await destroy(incident, ['host-3']);
+  await followAdvice(incident, 'host-3', '', async () => {
+    const command = 'bash recover.sh --yes --writes-paused';
+    // pgBackRest cannot create its stanza in a read-only folder.
+    const obstruct = (script: string) =>
+      run(hostOf(cluster, 'host-1').machine, ['sh', '-c', script]);
+    await obstruct('chmod 555 /mnt/shared/databases/db1');
+    await type('host-1', `timeout --signal TERM 25 ${command}`, 124);
+    assert.match(await type('host-1', command, 1), /the update of db1 failed/u);
+    await obstruct('chmod 755 /mnt/shared/databases/db1');
+  });
+  await requireArchivedWal(incident);
+}
+
+async function siteIsLost(incident: Incident): Promise<void> {
+  const { cluster } = incident;
+  const { machine } = hostOf(cluster, 'host-1');
+  await runTask(cluster, 'db1', 'POST', '/v1/databases/db1/nodes/n1/backups', { type: 'full' });
+  const backup = await takeBackup(incident);
+  const copy = `/mnt/shared/${basename(backup)}`;
+  await copyIn(machine, join(rootOf(machine), backup), copy);
+  // The rows since the backup are only in archived WAL.
+  await incident.pauseWrites();
+  await sleep(3000);
+  await requireArchivedWal(incident);
+  await destroy(incident, ['host-1', ...twoOfThree]);
+  const options = `--from ${copy} --fenced host-2,host-3`;
+  await incident.type('host-1', `bash recover.sh --yes ${options}`);
+  const transcript = await followAdvice(incident, 'host-1', '--gone host-2,host-3');
+  assert.match(transcript, /database db1 is restored to \d{4}-/u);
+  await requireArchivedWal(incident);
+}
+
+/** Puts empty machines in the place of these hosts, and waits until the cluster has noticed the loss. */
+async function destroy(incident: Incident, hosts: readonly string[]): Promise<void> {
+  const { stage, cluster, bundle } = incident;
+  await lose(stage, cluster, hosts);
+  const noticed = sleep(45_000);
+  for (const host of hosts) {
+    await replaceHost(stage, cluster, host, bundle);
+    await pullPostgres(cluster, host);
+  }
+  await noticed;
+}
+
+/** Runs recover.sh wherever it says, with the options that it asks for, until it has finished. Returns all output. */
+async function followAdvice(
+  incident: Incident,
+  firstHost: string,
+  firstOptions: string,
+  beforeAdding: () => Promise<void> = async () => undefined,
+): Promise<string> {
+  let [host, command] = [firstHost, `bash recover.sh ${firstOptions}`];
+  let transcript = '';
+  for (let count = 0; count < 12; count++) {
+    if (command.includes('--writes-paused')) await incident.pauseWrites().then(beforeAdding);
+    if (host !== 'host-1') {
+      await handOverToken(incident.cluster, 'host-1', host, 'manager');
+      command += ' --swarm-token-file /root/swarm-token';
+    }
+    const output = await incident.type(host, `${command} --yes || echo "exit status $?"`);
+    transcript += output;
+    if (output.includes('The recovery is finished')) return transcript;
+    const next = /Log in to (\S+) .* and run: (.*)\n$/u.exec(output);
+    const option = /Fix: .* add (--.*?)(?:, and |$)/mu.exec(output)?.[1];
+    if (next !== null) [, host = '', command = ''] = next;
+    else command += ` ${option ?? assert.fail(`no advice to follow in:\n${output}`)}`;
+  }
+  return assert.fail(`the advice leads in a circle:\n${transcript}`);
+}
+
+async function requireArchivedWal({ cluster }: Incident): Promise<void> {
+  for (const node of db1.nodes) {
+    const [, segment] = await query(
+      cluster,
+      node,
+      "SELECT pg_create_restore_point('lab')::text UNION ALL SELECT pg_walfile_name(pg_switch_wal())",
+    );
+    await until(`${node.name} to archive ${segment}`, 60, async () => {
+      const [last = ''] = await query(
+        cluster,
+        node,
+        'SELECT last_archived_wal FROM pg_stat_archiver',
+      );
+      return last >= (segment ?? '') || sleep(1000, null);
+    });
+  }
+}
