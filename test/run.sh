@@ -52,7 +52,9 @@ bash test/scripts/run.sh "${scripts[@]}" | tee .cache/bats.tap || true
 if grep -q '^1\.\.' .cache/bats.tap; then
   planned=$(sed -nE 's/^1\.\.([0-9]+).*/\1/p' .cache/bats.tap | head -n 1)
   ok=$(grep -c '^ok ' .cache/bats.tap || true)
-  count "${ok}" "$((planned - ok))"
+  skipped=$(grep -c '^ok .* # skip' .cache/bats.tap || true)
+  count "$((ok - skipped))" "$((planned - ok))"
+  if ((skipped > 0)); then printf '%d skipped\n' "${skipped}"; fi
 else
   count 0 1
 fi
