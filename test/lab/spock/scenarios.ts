@@ -9,6 +9,7 @@ import { createSpockCluster } from './cluster.ts';
 import { createDatabase, type Database } from './databases.ts';
 import { startIncident } from './incident.ts';
 import { promotions } from './promotions.ts';
+import { replacements } from './replace.ts';
 import { type Situation, situations } from './situations.ts';
 
 const usualDatabases: readonly Database[] = [
@@ -22,7 +23,7 @@ const usualDatabases: readonly Database[] = [
 export const spockScenarios: readonly Scenario[] =
   process.env.PLAN_LAB_POSTGRES_IMAGE === undefined
     ? []
-    : [...situations, ...promotions].map((situation) => ({
+    : [...situations, ...promotions, ...replacements].map((situation) => ({
         name: `40-${situation.name}`,
         title: `Spock databases under continuous writes: ${situation.name}`,
         generation: '0.9',
