@@ -10,6 +10,7 @@ import { attempt, copyIn, powerCut, rootOf, run, until } from '../machines.ts';
 import { type ClusterOptions, enableControlPlane, replaceHost } from './cluster.ts';
 import { createDatabase, runSql } from './database.ts';
 import { bootMachine, configFile, installPostgres, unit } from './machines.ts';
+import { setUpAsNewUser } from './new-user.ts';
 import {
   assertRecovered,
   copyBundle,
@@ -35,6 +36,7 @@ export const scenarios: readonly Scenario[] = [
   { name: 'one-replaced', distribution: 'rhel', client: true, run: replaceOneHost },
   { name: 'total-loss', distribution: 'debian', ipv6: true, run: restoreFromBackup },
   { name: 'power-cuts', distribution: 'debian', run: cutPowerInEveryPhase },
+  { name: 'new-user', distribution: 'debian', run: setUpAsNewUser },
   { name: 'undo', distribution: 'debian', run: rollBack },
   { name: 'database', distribution: 'rhel', run: recoverWithDatabase },
   { name: 'stale-backup', distribution: 'debian', run: restoreBackupFromBeforeFailover },
