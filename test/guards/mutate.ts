@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { program } from 'commander';
+import { isOutsideWorld, runOutside } from './outside.ts';
 import { createWorkspace, listGuards, runMutants, runTests, type TestResult } from './workspace.ts';
 
 const recordFile = '.cache/guards/record.json';
@@ -26,7 +27,14 @@ function recordTriggers(selection: readonly string[]): void {
   const guards = listGuards();
   createWorkspace();
   const partial = selection.length > 0;
-  const results = runTests(partial ? selection : ['test/scripts', 'test/hazards']);
+  const paths = partial
+    ? selection
+    : ['test/scripts', 'test/hazards', 'test/databases', 'test/backups'];
+  const inWorld = paths.filter((path) => !isOutsideWorld(path));
+  const results = [
+    ...(inWorld.length > 0 ? runTests(inWorld) : []),
+    ...paths.filter(isOutsideWorld).flatMap((path) => runOutside(path)),
+  ];
   const all = [...(partial ? readRecord() : []), ...results];
   const record = [...new Map(all.map((test) => [`${test.file} ${test.name}`, test])).values()];
   writeFileSync(recordFile, JSON.stringify(record));
@@ -43,6 +51,17 @@ function drawGuards(seed: string, count: number): readonly string[] {
   return [...listGuards()].sort((a, b) => rank(a).compare(rank(b))).slice(0, count);
 }
 
+/** Whether each test passes with its guard disabled. Those of the fake world share one run. */
+function runEach(mutants: readonly { test: TestResult; guard: string }[]): readonly boolean[] {
+  const inWorld = mutants.filter(({ test }) => !isOutsideWorld(test.file));
+  const passed = inWorld.length > 0 ? runMutants(inWorld) : [];
+  return mutants.map(
+    (mutant) =>
+      passed[inWorld.indexOf(mutant)] ??
+      runOutside(mutant.test.file, mutant.test.name, mutant.guard).every((test) => test.passed),
+  );
+}
+
 function disableEach(guards: readonly string[]): void {
   const record = readRecord();
   if (record.length === 0) program.error('run "record" first');
@@ -56,8 +75,8 @@ function disableEach(guards: readonly string[]): void {
     if (mutants.length === 0) break;
     // A failure counts only if the same test passes with every guard enabled. That run also builds the shared worlds.
     const tests = [...new Set(mutants.map(({ test }) => test))];
-    const controls = runMutants(tests.map((test) => ({ test, guard: '' })));
-    const passed = runMutants(mutants);
+    const controls = runEach(tests.map((test) => ({ test, guard: '' })));
+    const passed = runEach(mutants);
     for (const [index, { guard, test }] of mutants.entries()) {
       if (!controls[tests.indexOf(test)]) {
         print(`failed    ${test.file}: ${test.name}`);

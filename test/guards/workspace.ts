@@ -14,20 +14,16 @@ export interface TestResult {
   readonly triggered: readonly string[];
 }
 
-const workspace = resolve('.cache/guards/repository');
+export const workspace = resolve('.cache/guards/repository');
 
-/** Backups, databases, monitoring and systemd are tested mostly against real programs, outside the fake world. */
-const outOfScope =
-  /backup|rehears|timer|snapshot|database|remove|re-add|triage|watch|review|systemd|client-restart/u;
-
-/** These are traced too, because guards that are in scope end in them. */
-const traced = /^functions\/(systemd\/|databases\/report)/u;
+/** These only read, and report problems instead of stopping. */
+const outOfScope = /triage|watch|review/u;
 
 function readTemplates() {
   return fs
     .readdirSync('templates', { recursive: true, encoding: 'utf8' })
     .filter((file) => /\.sh(\.hbs)?$/u.test(file))
-    .filter((file) => traced.test(file) || !outOfScope.test(file))
+    .filter((file) => !outOfScope.test(file))
     .sort()
     .map((file) => {
       const source = fs.readFileSync(join('templates', file), 'utf8');
@@ -36,9 +32,7 @@ function readTemplates() {
 }
 
 export function listGuards(): readonly string[] {
-  return readTemplates()
-    .filter(({ file }) => !outOfScope.test(file))
-    .flatMap(({ guards }) => guards.map(({ id }) => id));
+  return readTemplates().flatMap(({ guards }) => guards.map(({ id }) => id));
 }
 
 /** Drops the worlds of earlier runs if anything that they were built from has changed. */
@@ -54,12 +48,13 @@ function dropStaleWorlds(): void {
 
 export function createWorkspace(): void {
   const copied = ['compiler', 'generated', 'templates', 'test', 'package.json'];
-  const linked = ['node_modules', '.cache/jq-1.7'];
+  const linked = ['node_modules', '.cache/jq-1.7', '.cache/tools'];
   dropStaleWorlds();
   for (const path of [...copied, ...linked, '.cache/bundles']) {
     fs.rmSync(join(workspace, path), { recursive: true, force: true });
   }
   execFileSync('bash', ['test/scripts/quick-jq.sh']);
+  execFileSync('node', ['--import', 'tsx', 'test/tools/build.ts']);
   for (const path of copied) {
     fs.cpSync(path, join(workspace, path), { recursive: true });
   }
@@ -69,7 +64,24 @@ export function createWorkspace(): void {
   for (const { file, source, guards } of readTemplates()) {
     fs.writeFileSync(join(workspace, 'templates', file), instrumentGuards(source, guards));
   }
-  fs.copyFileSync('test/guards/call-guard.sh', join(workspace, 'templates/functions/guard.sh'));
+  const outside = join(workspace, '../outside');
+  fs.writeFileSync(
+    join(workspace, 'templates/functions/guard.sh'),
+    fs.readFileSync('test/guards/call-guard.sh', 'utf8').replace('@OUTSIDE@', outside),
+  );
+  fs.appendFileSync(
+    join(workspace, 'test/backups/case.bash'),
+    `if [[ -v BATS_TEST_TMPDIR ]]; then
+      eval "traced_$(declare -f setup)"
+      setup() { printf '@ %s\\t%s\\n' "$BATS_TEST_FILENAME" "$BATS_TEST_DESCRIPTION" >>'${outside}.guards'; traced_setup; }
+    fi\n`,
+  );
+  fs.appendFileSync(
+    join(workspace, 'test/databases/host.ts'),
+    `import { appendFileSync as trace } from 'node:fs';
+    import { beforeEach as beforeTraced } from 'vitest';
+    beforeTraced(({ task }) => trace('${outside}.guards', \`@ \${task.file.filepath}\\t\${task.name}\\n\`));\n`,
+  );
   // Each test's record starts with its file name. One test runs a script as an unprivileged user.
   fs.appendFileSync(
     join(workspace, 'test/scripts/world.bash'),
