@@ -31,7 +31,8 @@ function parseSeeds(range: string): readonly number[] {
 
 /** A clean result counts only for the sources that produced it. */
 function hashSources(): string {
-  const hash = createHash('sha256');
+  const { DISABLE: disabled = '' } = process.env;
+  const hash = createHash('sha256').update(disabled);
   for (const directory of ['compiler', 'templates', 'test/scripts/world', 'test/simulation']) {
     for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()) {
       const path = join(directory, name);
@@ -67,6 +68,7 @@ function runSeed(seed: number, directory: string): boolean {
     scenario.orchestrator,
     `${scenario.hosts.length} hosts`,
     scenario.condition,
+    ...(scenario.replica ? [`replica: ${scenario.replica.history}`] : []),
     ...faults,
   ];
   const line = `${isClean ? 'ok' : 'not ok'} ${seed} (${traits.join(', ')}; ${seconds} s CPU): ${verdict}`;

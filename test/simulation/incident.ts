@@ -31,12 +31,18 @@ function compileBundle(inventory: object, directory: string): void {
   if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
   for (const file of emitBundle(buildPlans(parsed.inventory), text, templates)) {
     mkdirSync(dirname(join(directory, file.path)), { recursive: true });
-    writeFileSync(join(directory, file.path), file.text, { mode: file.mode });
+    writeFileSync(join(directory, file.path), disableFunction(file.text), { mode: file.mode });
   }
 }
 
+/** Shows that the simulation finds a fault: DISABLE=hold_promotions makes that function do nothing. */
+function disableFunction(script: string): string {
+  const { DISABLE: name } = process.env;
+  return name ? script.replace(`\n${name}() {\n`, '$&  return 0\n') : script;
+}
+
 export function stageIncident(scenario: Scenario): void {
-  const { firstHost, hosts, site, faults } = scenario;
+  const { firstHost, hosts, site, faults, replica } = scenario;
   resetWorld();
   const plan = locateScript(scenario, firstHost, 'plan.json');
   changeWorld(
@@ -44,14 +50,25 @@ export function stageIncident(scenario: Scenario): void {
   );
   for (const [name, value] of Object.entries(site)) writeWorld(`state/${name}`, value);
   for (const { id, fate } of hosts) writeWorld(`state/host/${id}/state`, fate);
+  if (replica !== null) changeWorld(`add_replica ${replica.hosts.join(' ')}; write_to_clusters`);
+  if (replica?.history === 'failover before backup')
+    changeWorld('fail_over; start_instances; write_to_clusters');
   takePrecautions(scenario);
 
+  const lastMoments = {
+    none: ':',
+    'failover before backup': ':',
+    'failover after backup': 'fail_over; write_to_clusters',
+    unsent: 'commit_row unsent',
+    diverged: 'commit_row unsent; fail_over; write_to_clusters',
+  }[replica?.history ?? 'none'];
+  const incident = `${lastMoments}; cause_incident; start_instances`;
   const harm = {
-    running: 'cause_incident',
-    rebooted: `cause_incident; for host in $(hosts); do rebooted $host; done`,
-    lagging: `switched_off ${firstHost}; write_to_clusters; cause_incident`,
-    damaged: `cause_incident; damage_data ${firstHost}; rebooted ${firstHost}`,
-    'new machine': `cause_incident; replaced ${firstHost}`,
+    running: incident,
+    rebooted: `${incident}; for host in $(hosts); do rebooted $host; done`,
+    lagging: `switched_off ${firstHost}; write_to_clusters; ${incident}`,
+    damaged: `${incident}; damage_data ${firstHost}; rebooted ${firstHost}`,
+    'new machine': `${incident}; replaced ${firstHost}`,
   }[scenario.condition];
   changeWorld(`write_to_clusters; ${harm}; settle_events`);
 

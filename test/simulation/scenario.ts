@@ -18,6 +18,20 @@ interface Fault {
   readonly seconds: number;
 }
 
+/** A node with a replica, and what happened to it before the incident. */
+interface Replica {
+  /** The hosts of its first primary and of its replica. */
+  readonly hosts: readonly string[];
+  /** With `unsent`, the primary commits a row as it fails. With `diverged`, the replica then takes over without it. */
+  readonly history:
+    | 'none'
+    | 'failover before backup'
+    | 'failover after backup'
+    | 'unsent'
+    | 'diverged';
+  readonly isOperatorImpatient: boolean;
+}
+
 export interface Scenario {
   readonly seed: number;
   readonly orchestrator: 'swarm' | 'systemd';
@@ -29,6 +43,7 @@ export interface Scenario {
   readonly declaresFates: boolean;
   readonly hasStartGuard: boolean;
   readonly hasDatabase: boolean;
+  readonly replica: Replica | null;
   readonly rejoin: 'evidence' | 'guide';
   /** State files of the world that describe the site. */
   readonly site: Readonly<Record<string, string>>;
@@ -61,6 +76,8 @@ export function createScenario(seed: number): Scenario {
     ? 'running'
     : pick('condition', ['rebooted', 'lagging', 'damaged', 'new machine']);
   const hosts = createHosts(random, servers, firstHost, condition);
+  // A database cannot be recovered once the disks of all its nodes are lost.
+  const hasDatabase = chance('database', 50) && condition !== 'new machine';
   return {
     seed,
     orchestrator,
@@ -69,8 +86,8 @@ export function createScenario(seed: number): Scenario {
     condition,
     declaresFates: condition !== 'new machine' && chance('declared', 50),
     hasStartGuard: orchestrator === 'systemd' && chance('guard', 40),
-    // A database cannot be recovered once the disks of all its nodes are lost.
-    hasDatabase: chance('database', 50) && condition !== 'new machine',
+    hasDatabase,
+    replica: hasDatabase && chance('replica', 75) ? createReplica(random, hosts) : null,
     rejoin: chance('guide', 12) ? 'guide' : 'evidence',
     site: {
       'swarm-delay': pick('swarm delay', ['1', '1', '12', '45']),
@@ -111,6 +128,27 @@ function createHosts(
     ...servers.map((id): Host => ({ id, mode: 'server', fate: fateOf(id) })),
     ...clients.map((id): Host => ({ id, mode: 'client', fate: pick(id, ['alive', fateOf(id)]) })),
   ];
+}
+
+function createReplica({ pick, below, chance }: Random, hosts: readonly Host[]): Replica {
+  return {
+    // The servers return in the order of the inventory, so this gives every order of return.
+    hosts: hosts
+      .filter(({ mode, fate }) => mode === 'server' || fate === 'alive')
+      .map(({ id }) => id)
+      .sort((a, b) => below(`instance ${a}`, 1000) - below(`instance ${b}`, 1000))
+      .slice(0, 2),
+    history: pick('history', [
+      'none',
+      'failover before backup',
+      'failover after backup',
+      'failover after backup',
+      'failover after backup',
+      'unsent',
+      'diverged',
+    ]),
+    isOperatorImpatient: chance('impatient', 20),
+  };
 }
 
 function createFaults(

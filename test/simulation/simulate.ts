@@ -12,6 +12,8 @@ import {
   findReportedLosses,
 } from './invariants.ts';
 import { type Command, type Ending, followAdvice, type Operator, recoverOn } from './operator.ts';
+import { followPromotionAdvice } from './promotion-advice.ts';
+import { checkRows, checkVerdict, openLedger, updateLedger } from './rows.ts';
 import type { Scenario } from './scenario.ts';
 import { changeWorld, drainLines, listWorld, runOnHost } from './world.ts';
 
@@ -29,6 +31,7 @@ export function simulate(scenario: Scenario, print: (text: string) => void): End
     agenda: [recoverOn(firstHost)],
   };
   const reportedLosses = new Set<string>();
+  const ledger = openLedger(scenario);
   let outcomes: string[] = [];
   let ending: Ending | null = null;
 
@@ -46,6 +49,8 @@ export function simulate(scenario: Scenario, print: (text: string) => void): End
     checkViolations(faults.length > 0);
     checkSecrets(result);
     checkRefusal(result);
+    checkVerdict(result);
+    updateLedger(ledger, commandLine, result);
     for (const write of findReportedLosses(commandLine, result)) reportedLosses.add(write);
 
     const outcome = `${command.host} ${commandLine}: ${/^ERROR: .*/mu.exec(result.output)?.[0] ?? result.output.trimEnd().split('\n').at(-1)}`;
@@ -57,7 +62,9 @@ export function simulate(scenario: Scenario, print: (text: string) => void): End
       throw new Finding(`the advice leads in a circle: ${outcome}`);
     }
 
+    const detour = followPromotionAdvice(operator, command, result);
     if (result.status === 137) resumeAfterKill(operator, command, faults.at(-1)?.split(' ')[0]);
+    else if (detour.length > 0) operator.agenda = [...detour, ...operator.agenda.slice(1)];
     else ending = followAdvice(operator, command, result);
   }
 
@@ -65,6 +72,7 @@ export function simulate(scenario: Scenario, print: (text: string) => void): End
   checkViolations(false);
   if (ending === 'finished') checkFinished(scenario);
   else checkQuorumReturned(scenario);
+  if (ending === 'finished') checkRows(ledger);
   checkWrites(scenario, reportedLosses);
   return ending;
 }

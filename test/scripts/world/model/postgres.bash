@@ -187,7 +187,12 @@ commit_row() {
   find_instance "${primary}"
   next_number number row-number
   printf '%s\n' "${number}" | tee -a "${PGDATA}/commits" >>"${WORLD}/acknowledged-rows"
-  if [[ "${1:-}" == unsent ]]; then stop_patroni "${primary}"; else run_patroni; fi
+  if [[ "${1:-}" == unsent ]]; then
+    put unsent-row "${number}"
+    stop_patroni "${primary}"
+  else
+    run_patroni
+  fi
 }
 
 stop_patroni() {

@@ -1,0 +1,95 @@
+// What must hold for the rows of the node that has a replica.
+
+import { Finding } from './invariants.ts';
+import type { Scenario } from './scenario.ts';
+import { listWorld, type Result, readHost, readLines, readWorld } from './world.ts';
+
+/** What the operator has been told, and has decided. */
+export interface Ledger {
+  /** Rows that no surviving disk had after the incident. */
+  readonly destroyed: ReadonlySet<string>;
+  /** The row that the primary committed as it failed, if any. */
+  readonly unsent: string;
+  wasHeld: boolean;
+  hasForcedPromotion: boolean;
+  /** The hosts whose instances a "Data loss:" line has named. */
+  readonly namedHosts: Set<string>;
+}
+
+function getInstanceDirectory(host: string): string {
+  return `disk/${host}${readHost(host, 'data')}/instances/db-1`;
+}
+
+function readRows(host: string, directory = 'pgdata'): readonly string[] {
+  return readLines(`${getInstanceDirectory(host)}/${directory}/commits`);
+}
+
+/** The hosts that have an instance of the node now, by instance. */
+function readInstances(): ReadonlyMap<string, string> {
+  const entries = listWorld('state/instance').map((id) => [
+    id,
+    ...readWorld(`state/instance/${id}`).split(' '),
+  ]);
+  return new Map(
+    entries
+      .filter(([, , scope]) => scope === readWorld('state/replicated'))
+      .map(([id = '', host = '']) => [id, host]),
+  );
+}
+
+/** Call it right after the incident. With `rejoin: guide`, the inventory gives up the disks of the other servers. */
+export function openLedger({ hosts, firstHost, rejoin }: Scenario): Ledger {
+  const kept = hosts
+    .filter(({ id, mode }) => id === firstHost || mode === 'client' || rejoin !== 'guide')
+    .filter(({ fate }) => fate === 'alive' || fate === 'returning')
+    .flatMap(({ id }) => readRows(id));
+  return {
+    destroyed: new Set(readLines('acknowledged-rows').filter((row) => !kept.includes(row))),
+    unsent: readWorld('state/unsent-row'),
+    wasHeld: false,
+    hasForcedPromotion: false,
+    namedHosts: new Set(),
+  };
+}
+
+export function updateLedger(ledger: Ledger, commandLine: string, { output }: Result): void {
+  ledger.wasHeld ||= /^Holding /mu.test(output);
+  ledger.hasForcedPromotion ||= commandLine.includes('--promote');
+  for (const [line] of output.matchAll(/^Data loss: Commits .*/gmu)) {
+    for (const [, host = ''] of line.matchAll(/app-\S+ on ([\w-]+)/gu)) ledger.namedHosts.add(host);
+  }
+}
+
+/** `ok` means that the node has a primary, and that all its instances hold the same rows. */
+export function checkVerdict({ output }: Result): void {
+  const instances = readInstances();
+  if (!/^app +ok /mu.test(output) || instances.size === 0) return;
+  const copies = new Set([...instances.values()].map((host) => readRows(host).join()));
+  if (copies.size > 1)
+    throw new Finding(`"ok", but the instances differ: ${[...copies].join(' and ')}`);
+}
+
+/** Every acknowledged row of a surviving disk is on the primary, or was given up by name and set aside. */
+export function checkRows(ledger: Ledger): void {
+  const instances = readInstances();
+  if (instances.size === 0) return;
+  const primary = instances.get(readWorld('state/primary'));
+  if (primary === undefined)
+    throw new Finding('"finished", but the node with a replica has no primary');
+  const setAside = [...ledger.namedHosts].flatMap((host) =>
+    listWorld(getInstanceDirectory(host))
+      .filter((name) => name.startsWith('pgdata.set-aside'))
+      .flatMap((name) => readRows(host, name)),
+  );
+  const isAccepted = (row: string) =>
+    row === ledger.unsent
+      ? !ledger.wasHeld || setAside.includes(row) // without a hold, it was an ordinary failover
+      : ledger.hasForcedPromotion && setAside.includes(row);
+  const lost = readLines('acknowledged-rows').filter(
+    (row) => !readRows(primary).includes(row) && !ledger.destroyed.has(row) && !isAccepted(row),
+  );
+  if (lost.length > 0)
+    throw new Finding(
+      `committed rows are missing from the primary on ${primary}: ${lost.join(', ')}`,
+    );
+}
