@@ -19,7 +19,7 @@ get_instance_rules() {
       elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
       elif listed($failed) then excused("\(.id) had failed before the recovery")
       elif listed($lost) and $has_primary then
-        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with if-needed/re-add-\($host)-on-\($host).sh")
+        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --writes-paused")
       elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
       elif .status | IN("available", "backing_up") then
         unknown("could not query \(.id) from \($host): plan-recovery/log says why")
