@@ -119,7 +119,7 @@ require_no_leader() {
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
     die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down. If ${host} was recovered, run the recover.sh of its bundle here"
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --gone HOST. If ${host} was recovered, run the recover.sh of its bundle here"
   elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
     die 75 "${host} accepts connections but does not answer, so it may have a leader" \
       "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
