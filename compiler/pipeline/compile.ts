@@ -92,7 +92,7 @@ export async function compileText(
 
   const destination = request.destination ?? getDefaultDestination(file, parsed.inventory);
   const delivery = await deliverBundle(files, destination, checks);
-  const notes = isBeforeIncident(plans) ? checkOffHostCopy(parsed, file) : [];
+  const notes = isTimeForAdvice(plans, destination) ? checkOffHostCopy(parsed, file) : [];
   const report = summarizeDelivery(delivery, plans, inspected.tools);
   return { ...report, diagnostics: [...warnings, ...notes, ...report.diagnostics], sources };
 }
@@ -118,9 +118,9 @@ function getDefaultDestination(file: string, { cluster }: Inventory): Destinatio
   return { directory: join(dirname(file), cluster), compareOnly: false };
 }
 
-/** During an incident, advice on backups would only distract. */
-function isBeforeIncident(plans: readonly Plan[]): boolean {
-  return plans.every(({ quorum }) => quorum.verdict !== 'lost');
+/** Advice would distract during an incident, and a daily --check that finds nothing stays silent. */
+function isTimeForAdvice(plans: readonly Plan[], { compareOnly }: Destination): boolean {
+  return !compareOnly && plans.every(({ quorum }) => quorum.verdict !== 'lost');
 }
 
 /** The plans of a valid inventory: one, or before an incident one for each candidate. */

@@ -75,7 +75,7 @@ describe('plan compile', () => {
   test('--strict: a warning is an error, and nothing is written', () => {
     const lax = plan(['compile', 'shared.json', '--out', 'lax', '--no-lint']);
     expect(lax.status).toBe(0);
-    expect(lax.stderr).toMatch(/warning\[INV023\].*\n(.*\n)*0 errors, 1 warning\./u);
+    expect(lax.stderr).toMatch(/warning\[INV023\].*\n(.*\n)*0 errors, 1 warning, 1 note\./u);
     const strict = plan(['compile', 'shared.json', '--out', 'strict', '--no-lint', '--strict']);
     expect(strict.status).toBe(1);
     expect(strict.stderr).toMatch(/error\[INV023\].*\n(.*\n)*1 error, 0 warnings\./u);
