@@ -1,3 +1,4 @@
+// @module-tag slow
 // What holds for every inventory, tried on many.
 
 import { spawnSync } from 'node:child_process';

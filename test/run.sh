@@ -16,17 +16,18 @@ bash test/prerequisites.sh
 mkdir -p .cache
 passed=0
 failed=0
+announce() { printf '\n== %s (after %d s)\n' "$1" "${SECONDS}"; }
 count() { # PASSED FAILED
   passed=$((passed + $1))
   failed=$((failed + $2))
 }
 
 for part in types lint unused golden; do
-  printf '\n== check: %s\n' "${part}"
+  announce "check: ${part}"
   if npm run --silent "check:${part}"; then count 1 0; else count 0 1; fi
 done
 
-printf '\n== compiler\n'
+announce compiler
 rm -f .cache/vitest.json
 npx vitest run --config test/vitest.config.ts "${units[@]}" \
   --reporter=default --reporter=json --outputFile=.cache/vitest.json || true
@@ -40,14 +41,14 @@ else
 fi
 
 if [[ -n "${all}" ]]; then
-  printf '\n== the package\n'
+  announce 'the package'
   bash test/install.sh ${CI:+--every-node} | tee .cache/install.out || true
   package=$(sed -nE 's/^install: ([0-9]+) passed, ([0-9]+) failed$/\1 \2/p' .cache/install.out)
   package=${package:-0 1}
   count "${package% *}" "${package#* }"
 fi
 
-printf '\n== scripts in a fake world\n'
+announce 'scripts in a fake world'
 bash test/scripts/run.sh "${scripts[@]}" | tee .cache/bats.tap || true
 if grep -q '^1\.\.' .cache/bats.tap; then
   planned=$(sed -nE 's/^1\.\.([0-9]+).*/\1/p' .cache/bats.tap | head -n 1)
@@ -59,5 +60,6 @@ else
   count 0 1
 fi
 
-printf '\ntests: %d passed, %d failed\n' "${passed}" "${failed}"
+announce finished
+printf 'tests: %d passed, %d failed\n' "${passed}" "${failed}"
 ((failed == 0))

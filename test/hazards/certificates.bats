@@ -1,5 +1,4 @@
 #!/usr/bin/env bats
-# bats file_tags=quick
 # A host's configuration, certificates or data are missing, damaged, expired or another host's.
 load ../scripts/case
 
@@ -42,6 +41,7 @@ issue_certificate() {
     -out "$(here certificates/etcd-user.crt)" 2>"${WORLD}/tmp/demo/errors" || cat "${WORLD}/tmp/demo/errors"
 }
 
+# bats test_tags=quick
 @test "a certificate outside its validity period is reported before any host is probed" {
   build_world "${three}"
   issue_certificate '-10 days' '-1 day'

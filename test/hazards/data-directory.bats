@@ -1,5 +1,4 @@
 #!/usr/bin/env bats
-# bats file_tags=quick
 # The data directory has symlinks or mounts, is read-only, is in use, or is not the one that the service uses.
 load ../scripts/case
 
@@ -39,6 +38,7 @@ for name in etcd etcd/member/wal certificates plan-recovery; do
   bats_test_function --tags quick --description "a mount at ${name} is refused" -- refuses_mount "${name}"
 done
 
+# bats test_tags=quick
 @test "a symlink or mount that appears after phase 1 is refused" {
   world_before "${restore}"
   mount_at "$(here etcd)" etcd
@@ -83,6 +83,7 @@ done
   refused 78 'is read-only' "${prepare}"
 }
 
+# bats test_tags=quick
 @test "etcd/ from another cluster is refused" {
   build_world "${three}"
   sed -i -E 's/PGEDGE-[0-9a-f]{8}/PGEDGE-00000000/' "$(here etcd/member/snap/db)"

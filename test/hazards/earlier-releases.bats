@@ -1,5 +1,4 @@
 #!/usr/bin/env bats
-# bats file_tags=quick
 # Directories that earlier releases left in plan-recovery/: only an unfinished recovery is an obstacle.
 load ../scripts/case
 
@@ -33,6 +32,7 @@ create_old_run() {
   allowed "${prepare}" "${fenced[@]}"
 }
 
+# bats test_tags=quick
 @test "a recovery that an earlier release left after phase 2 is named" {
   build_world "${three}"
   touch -d '-2 hours' "$(here etcd/member/snap/db)"

@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
-# bats file_tags=quick
 # Mistakes on the command line.
 load ../scripts/case
 
+# bats test_tags=quick
 @test "unknown options, and missing or invalid values, are usage errors" {
   build_world "${three}"
   refused_with 64 'unknown option --force' "${prepare}" --force

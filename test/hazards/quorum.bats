@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
-# bats file_tags=quick
 # Quorum is lost only if too few voters can run. A missing, late or refused answer proves nothing.
 load ../scripts/case
 
+# bats test_tags=quick
 @test "a cluster with a leader is refused" {
   WORLD_INTACT=yes build_world "${three}"
   refused 78 'has a leader: quorum is not lost' "${prepare}"
@@ -21,6 +21,7 @@ load ../scripts/case
   refused_with 78 'host-2 has a leader: quorum is not lost' "${prepare}" --fenced host-3
 }
 
+# bats test_tags=quick
 @test "a leaderless majority is refused, because it can elect a leader" {
   build_world "${three}"
   set_control_plane host-2 stuck
@@ -41,6 +42,7 @@ load ../scripts/case
   refused 78 'has a leader: quorum is not lost' "${prepare}"
 }
 
+# bats test_tags=quick
 @test "unreachable servers must be confirmed as fenced" {
   build_world "${three}"
   refused_with 78 'host-2 is not confirmed as fenced' "${prepare}"
@@ -171,6 +173,7 @@ load ../scripts/case
   refused 78 '2 of 3 voting members can run' "${prepare}"
 }
 
+# bats test_tags=quick
 @test "a voter that the inventory lacks does not count as dead" {
   build_world "${three}"
   add_member old 22

@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
-# bats file_tags=quick
 # Two operators, plans or bundles: only one recovery runs at a time.
 load ../scripts/case
 
+# bats test_tags=quick
 @test "only one script runs on a machine, even one without a data directory" {
   build_world "${three}"
   exec {held}<"$(here)"

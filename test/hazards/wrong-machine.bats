@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
-# bats file_tags=quick
 # A script that is run on the wrong machine.
 load ../scripts/case
 
+# bats test_tags=quick
 @test "a machine with another address is told how to add the right one" {
   build_world "${three}"
   set_state host/host-1/addresses 192.168.104.9

@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
-# bats file_tags=quick
 # Scripts that are run too early, too late or again.
 load ../scripts/case
 
+# bats test_tags=quick
 @test "phases 2 to 4 name the script to run first" {
   build_world "${three}"
   for script in 02-restore 03-rewrite 04-start; do

@@ -1,3 +1,4 @@
+// @module-tag slow
 // Values that an inventory allows never make the linter fail, in the oldest and the newest release.
 
 import { mkdtempSync, rmSync } from 'node:fs';

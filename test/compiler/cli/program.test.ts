@@ -1,3 +1,4 @@
+// @module-tag slow
 import { spawnSync } from 'node:child_process';
 import {
   cpSync,
@@ -172,7 +173,8 @@ describe('--json', () => {
     const ran = plan(['compile', file, '--out', join(place, 'json'), '--json', '--no-lint']);
     const said = JSON.parse(ran.stdout);
     expect(said.ok).toBe(true);
-    expect(said.result).toMatchObject({ state: 'written', scripts: 26, files: 37, linted: false });
+    expect(said.result).toMatchObject({ state: 'written', scripts: 29, linted: false });
+    expect(said.result.files).toBe(Object.keys(contents(join(place, 'json'))).length);
     expect(said.result.lint).toEqual({ found: false, because: '--no-lint was given' });
     const sums = spawnSync('sha256sum', ['SHA256SUMS'], { cwd: join(place, 'json') });
     expect(String(sums.stdout)).toBe(`${said.result.manifest}  SHA256SUMS\n`);
@@ -213,7 +215,10 @@ describe('ShellCheck', () => {
       mkdirSync(bin);
       symlinkSync('/bin/bash', join(bin, 'bash'));
     }
-    return { PATH: bin, SHELLCHECKJS_BIN: join(place, 'nowhere/shellcheck'), TMPDIR: place };
+    // The program that downloads ShellCheck fails before it starts, so nobody is contacted.
+    const offline = join(place, 'offline.cjs');
+    writeFileSync(offline, "if (process.argv[1].endsWith('shellcheck.js')) process.exit(1);\n");
+    return { PATH: bin, SHELLCHECKJS_BIN: join(place, 'nowhere/shellcheck'), TMPDIR: place, NODE_OPTIONS: `--require "${offline}"` };
   };
 
   test('without it, the compile succeeds and says so in text and JSON', () => {
@@ -221,7 +226,7 @@ describe('ShellCheck', () => {
     const args = ['compile', file, '--out', join(place, 'unlinted')];
     const ran = plan(args, { env: bare() });
     expect(ran.status).toBe(0);
-    expect(ran.stderr).toBe('');
+    expect(ran.stderr).toMatch(/^ShellCheck is not installed; downloading it from .*\n$/u);
     expect(ran.stdout).toMatch(/^NOT LINTED: ShellCheck is not installed/mu);
     const said = JSON.parse(plan([...args, '--json'], { env: bare() }).stdout);
     expect(said.result).toMatchObject({ linted: false, lint: { found: false } });
@@ -349,7 +354,7 @@ describe('help', () => {
     const ran = plan([...(name === '' ? [] : [name]), '--help']);
     expect(ran).toMatchObject({ status: 0, stderr: '' });
     expect(ran.stdout).toMatch(new RegExp(`^Examples?:\n  .*plan ${name}\\b.*\n      \\S`, 'mu'));
-    expect(ran.stdout).toMatch(/^Exit status: 0 \S.*, 1 \S.*, 2 \S.*\.$/mu);
+    expect(ran.stdout).toMatch(/^Exit status:\n {2}0 {2}\S.*\n {2}1 {2}\S.*\n {2}2 {2}\S/mu);
   });
 });
 

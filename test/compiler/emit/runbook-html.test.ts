@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { renderHtml } from '../../../compiler/emit/render.ts';
 import { emitRunbookHtml } from '../../../compiler/emit/runbook/html.ts';

@@ -1,3 +1,4 @@
+// @module-tag slow
 // Every comparison runs in the jq that plan ships and in this machine's jq, which must agree.
 
 import { spawnSync } from 'node:child_process';

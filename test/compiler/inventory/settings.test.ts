@@ -1,3 +1,4 @@
+// @module-tag slow
 // The orchestrator and backup settings.
 
 import { execFileSync, spawnSync } from 'node:child_process';

@@ -1,3 +1,4 @@
+// @module-tag slow
 // plan choose: the inventory with the choice in it, and the bundle of the chosen host.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
