@@ -54,10 +54,10 @@ function readAdvice({ bundle }: Operator, story: Story, ran: ScriptRun): Advice 
   if (story.gone?.includes(script.host) !== true) {
     return { script, options: options.split(' ').filter(Boolean) };
   }
-  if (!ran.output.includes(`--gone ${script.host}`)) {
+  if (!new RegExp(`--(gone|retire) \\S*${script.host}`, 'u').test(ran.output)) {
     throw new Error(`no advice for a host that never returns:\n${ran.output}`);
   }
-  return { script: scriptOf(bundle, 'remove'), options: ['--gone', script.host] };
+  return { script: scriptOf(bundle, 'remove'), options: ['--retire', script.host] };
 }
 
 const findMissingHost = ({ output }: ScriptRun): string | undefined =>

@@ -67,8 +67,8 @@ async function oneHostIsReplaced(incident: Incident): Promise<void> {
   await replaceHost(stage, cluster, 'host-3', bundle);
   await pullPostgres(cluster, 'host-3');
   await bringBack(incident, ['host-3']);
-  assert.match(await type('host-1', recover), /db1 +REPAIR .*re-add-host-3-on-host-1\.sh/u);
-  await reAdd(incident, 'host-3', '');
+  assert.match(await type('host-1', recover, 78), /--writes-paused/u);
+  assert.match(await reAdd(incident, ''), /db1 +REPAIR +3\/3/u);
 }
 
 async function swarmIsLost(incident: Incident): Promise<void> {
@@ -103,9 +103,10 @@ async function backupIsOlder(incident: Incident): Promise<void> {
 
   // The operator pastes both remedies from the report.
   const report = await type('host-1', recover, 75);
-  for (const remedy of [/^( {4}cd .*?force=true')$/msu, /To adopt its data, run "(.*?)"/u]) {
-    await type('host-1', remedy.exec(report)?.[1] ?? assert.fail(`no ${remedy} in ${report}`));
-  }
+  const remedy = (pattern: RegExp): string =>
+    pattern.exec(report)?.[1] ?? assert.fail(`no ${pattern} in ${report}`);
+  await type('host-1', `${remedy(/run: (.* --delete-database deleted)$/mu)} --yes`, 75);
+  await type('host-1', remedy(/To adopt its data, run "(.*?)"/u));
   await sleep(15_000); // The removed container holds its port until it has stopped.
   await createDatabase(cluster, created);
   assert.deepEqual(await query(cluster, node, 'SELECT id FROM writes'), rows);
@@ -127,8 +128,9 @@ async function recoveryHostIsReplaced(incident: Incident): Promise<void> {
   await copyIn(machine, join(rootOf(offHost), copy), copy);
   await type('host-1', `${restore} --from ${copy}`);
   await bringBack(incident, twoOfThree);
-  assert.match(await type('host-1', recover, 75), /re-add-host-1-on-host-1\.sh/u);
-  await reAdd(incident, 'host-1', '--accept-divergence db1');
+  // The scripts cannot know that the disk with the primary of db2 is lost for good.
+  assert.match(await type('host-1', recover, 75), /--promote db2/u);
+  await reAdd(incident, '--promote db2 --accept-divergence db1');
 }
 
 async function replicaLacksItsSlot(incident: Incident): Promise<void> {
@@ -214,20 +216,14 @@ export async function takeBackup({ cluster, bundle }: Incident): Promise<string>
   return stdout.trim();
 }
 
-async function reAdd(
-  { cluster, type, pauseWrites }: Incident,
-  host: string,
-  options: string,
-): Promise<void> {
+async function reAdd({ cluster, type, pauseWrites }: Incident, options: string): Promise<string> {
   await pauseWrites();
-  const output = await type(
-    'host-1',
-    `bash if-needed/re-add-${host}-on-host-1.sh --apply --writes-paused ${options}`,
-  );
+  const output = await type('host-1', `${recover} --writes-paused ${options}`);
   assert.doesNotMatch(output, /could not/u);
   for (const { machine, dataDirectory } of cluster.hosts) {
     const count = `grep -hc ':2379$' ${dataDirectory}/instances/*/configs/patroni.yaml | sort -u`;
     const { stdout } = await run(machine, ['sh', '-c', count]);
     assert.equal(stdout, '3\n', `every Patroni on ${machine.name} lists three etcd members`);
   }
+  return output;
 }

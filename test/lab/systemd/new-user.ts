@@ -29,7 +29,11 @@ export async function setUpAsNewUser(incident: Incident): Promise<void> {
     const shell = 'cd "$1" && PATH="$1/bin:$PATH" TERM=dumb exec script -qefc "$2" /dev/null';
     const stdin = answers.map((answer) => `${answer}\n`).join('');
     const argv = ['bash', '-c', shell, 'workstation', home, command];
-    const ran = await outside(cluster.network, argv, { stdin, env: { PATH: process.env.PATH ?? '' }, timeout: 900 });
+    const ran = await outside(cluster.network, argv, {
+      stdin,
+      env: { PATH: process.env.PATH ?? '' },
+      timeout: 900,
+    });
     const output = ran.stdout.replaceAll('\r', '');
     await appendFile(transcript, `$ ${command}\n${output}\n`);
     assert.equal(ran.status, 0, `${command}\n${output}`);
