@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Runs once, before all tests.
+# Runs once before all tests, and once after them.
 
 setup_suite() {
   local repository="${BASH_SOURCE[0]%/test/*}" number
@@ -14,7 +14,12 @@ setup_suite() {
     issue_certificates "host-${number}" "host-${number}" "192.168.104.${number}"
     ln -s "host-${number}" "${WORLD_SUITE}/ca/host-${number},192.168.104.${number},"
   done
-  mkdir "${WORLD_SUITE}/path"
+  mkdir "${WORLD_SUITE}"/{changes,path}
   ln -s ../tools/jq "${WORLD_SUITE}/path/jq"
   export PATH="${WORLD_SUITE}/path:${PATH}"
+}
+
+# Fails if a script has made a change that its header does not list.
+teardown_suite() {
+  cd "${BASH_SOURCE[0]%/test/*}" && node --import tsx test/changes/check.ts "${WORLD_SUITE}/changes"
 }

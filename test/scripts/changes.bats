@@ -1,0 +1,40 @@
+#!/usr/bin/env bats
+# The lists of changes: what a dry run shows of them, and that a change outside them fails the suite.
+load case
+
+@test "a dry run shows the changes of the steps that will run, with run-time values" {
+  build_world "${three}"
+  allowed "${prepare}" "${fenced[@]}"
+  assert_line --regexp ' etcdutl snapshot restore plan-recovery/acme-host-1-[0-9a-f]+-1/snapshot.db '
+  assert_line --regexp '! docker swarm init --force-new-cluster [^[]*$'
+  refute_line --partial 'docker stack deploy'
+}
+
+@test "a dry run names each database and service, and hides what needs an option that was not given" {
+  world_before "${remove}"
+  allowed "${remove}"
+  assert_line --partial '! POST http://192.168.104.1:3000/v1/databases/app?remove_host='
+  refute_line --partial 'bypasses the API'
+  allowed "${remove}" --release app
+  assert_line --partial '! etcdctl put .../databases/app  (bypasses the API'
+
+  world_before "${verify}"
+  allowed "${verify}"
+  assert_line --partial 'docker service update --force ... control-plane_host-2'
+}
+
+@test "a planted change is reported with the comment to add" {
+  local recorded="${BATS_TEST_TMPDIR}/recorded" digest
+  world_before "${restore}"
+  run_function "${restore}" 'docker service scale --detach control-plane_host-3=0; cp -- /etc/passwd /etc/planted'
+  assert_success
+  # Take the record away from the suite, which would otherwise fail.
+  read -r digest _ < <(sha1sum "${WORLD}/tmp/function.sh")
+  mkdir "${recorded}"
+  mv -- "${WORLD_SUITE}/changes/${digest}".* "${recorded}"
+  cd "${TEST_HOME}/.."
+  run node --import tsx test/changes/check.ts "${recorded}"
+  assert_failure
+  assert_line '02-restore-on-host-1.sh does not list:  # Change: docker service scale control-plane_host-3=0'
+  assert_line '02-restore-on-host-1.sh does not list:  # Change: write /etc/planted'
+}
