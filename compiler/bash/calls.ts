@@ -16,7 +16,7 @@ export function readCalls(source: string): Calls {
   const calls = new Map<string, Call[]>([['', []]]);
   const visit = (node: Outline, caller: string) => {
     if (node.kind === 'function') {
-      calls.set(node.name, []);
+      calls.set(node.name, calls.get(node.name) ?? []); // a template may define it once in each branch
     } else if (node.kind === 'command' && node.words[0] !== undefined) {
       const words = node.words.map(({ text }) => text);
       calls.get(caller)?.push({ words, offset: node.words[0].pos });

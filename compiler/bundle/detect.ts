@@ -5,7 +5,8 @@ import { dirname, join, resolve } from 'node:path';
 import { asRecord } from '../io/json.ts';
 import { formatNumber } from '../plan/format.ts';
 import { bundledTools } from '../tools/tool.ts';
-import { manifestName } from './bundle.ts';
+import { manifestName, readManifest } from './bundle.ts';
+import { findOmittedFiles, mapHolders } from './holders.ts';
 import { exists, isDirectory, isFile } from './tree.ts';
 
 /**
@@ -62,22 +63,16 @@ export function mapScriptHosts(plan: unknown, folder = ''): ScriptHosts {
   return hosts;
 }
 
-/** A host counts as omitted only if all its scripts are missing and another host's are present. */
-export function findAbsentHosts(
-  scripts: ScriptHosts,
-  isThere: (path: string) => boolean,
-): ReadonlySet<string> {
-  const present = new Set([...scripts].filter(([path]) => isThere(path)).map(([, host]) => host));
-  return new Set(present.size === 0 ? [] : [...scripts.values()].filter((it) => !present.has(it)));
-}
-
-/** Scripts omitted from a per-host archive, with the hosts they run on. */
+/** The files that an unpacked per-host archive leaves out, with the hosts they are for. */
 export function findOmittedScripts(directory: string): ScriptHosts {
+  if (!isBundle(directory)) return new Map();
   const scripts = [...findPlans(directory)].flatMap(([folder, plan]) => [
     ...mapScriptHosts(plan, folder),
   ]);
-  const absent = findAbsentHosts(new Map(scripts), (path) => exists(join(directory, path)));
-  return new Map(scripts.filter(([, host]) => absent.has(host)));
+  const manifest = readManifest(readFileSync(join(directory, manifestName), 'utf8')) ?? [];
+  const paths = [...scripts.map(([path]) => path), ...manifest.map(({ path }) => path)];
+  const holders = mapHolders(paths, new Map(scripts));
+  return findOmittedFiles(holders, (path) => exists(join(directory, path)));
 }
 
 /** Returns the bundle that contains the path, if any. Writing there would invalidate it. */

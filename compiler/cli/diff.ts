@@ -1,6 +1,7 @@
 // `plan diff` compares two bundles or plans.
 
 import { Command } from 'commander';
+import { listFailures, reportCannotRun } from '../diagnostics/result.ts';
 import { setHelp } from './help.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
@@ -10,7 +11,10 @@ export function diffCommand(): Command {
     .argument('<old>', 'bundle directory or plan.json')
     .argument('<new>', 'bundle directory or plan.json');
   return setHelp(outputOptions(command).action(run), {
-    examples: { 'plan diff recovery recovery-2': 'show what changed, value by value' },
+    examples: {
+      'plan diff recovery recovery-2':
+        'show what the scripts would now do differently, and which values caused it',
+    },
     exits: { 0: 'same', 1: 'different', 2: 'could not run' },
   });
 }
@@ -22,12 +26,11 @@ async function run(old: string, now: string, options: OutputOptions): Promise<vo
     import('../review/format-diff.ts'),
   ]);
   const [before, after] = [await openDiffInput(old), await openDiffInput(now)];
-  if (!('scripts' in before && 'scripts' in after)) {
-    const diagnostics = [before, after].flatMap((side) => ('scripts' in side ? [] : [...side]));
-    await printReport({ exit: 2, diagnostics, result: null }, options);
+  if (!(before.ok && after.ok)) {
+    await printReport(reportCannotRun(listFailures([before, after])), options);
     return;
   }
-  const result = diffBundles(before, after);
+  const result = diffBundles(before.input, after.input);
   if (await printReport({ exit: result.same ? 0 : 1, diagnostics: [], result }, options)) {
     print(formatDiff(result));
   }

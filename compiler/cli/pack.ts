@@ -1,8 +1,11 @@
 // `plan pack` creates archives for transfer to the hosts.
 
+import { basename } from 'node:path';
 import { Command } from 'commander';
-import type { PackOutcome } from '../pack/pack.ts';
+import type { Report } from '../diagnostics/result.ts';
+import type { Packed, PackedArchive } from '../pack/pack.ts';
 import { pluralize } from '../text/pluralize.ts';
+import { quoteShellWord } from '../text/shell-quote.ts';
 import { setHelp } from './help.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 import { progressLine } from './progress.ts';
@@ -33,7 +36,7 @@ async function run(directory: string, options: PackOptions): Promise<void> {
   const line = progressLine();
   const { packBundle } = await import('../pack/pack.ts');
   const { out = null, sign: key = null } = options;
-  let packed: PackOutcome;
+  let packed: Report<Packed>;
   try {
     packed = await packBundle(directory, { out, key, progress: line.show });
   } finally {
@@ -44,7 +47,7 @@ async function run(directory: string, options: PackOptions): Promise<void> {
 }
 
 /** Includes verification commands that need only tar and coreutils. */
-function formatPackResult(result: NonNullable<PackOutcome['result']>): string {
+function formatPackResult(result: Packed): string {
   const { archives, folder, manifest, signed } = result;
   const [first] = archives;
   const name = first?.file.split('/').at(-1) ?? '';
@@ -61,6 +64,26 @@ function formatPackResult(result: NonNullable<PackOutcome['result']>): string {
     'To unpack and verify an archive on its host:',
     `  tar -xzf ${name} && cd ${folder} && echo '${manifest}  SHA256SUMS' | sha256sum --check`,
     '  sha256sum --check --ignore-missing --quiet SHA256SUMS && echo checksums match',
+    ...formatDeliveryCommands(result),
     '',
   ].join('\n');
+}
+
+function formatDeliveryCommands({ archives, folder }: Packed): readonly string[] {
+  if (!archives.some(({ hasSetUp }) => hasSetUp)) return [];
+  const format = ({ file, address, sha256, hasSetUp }: PackedArchive) => {
+    const name = basename(file);
+    const steps = [
+      `cat >${name}`,
+      `echo "${sha256}  ${name}" | sha256sum --check`,
+      `tar -xzf ${name}`,
+      ...(hasSetUp ? [`bash ${folder}/set-up.sh --apply`] : []),
+    ];
+    return `  ssh root@${address} '${steps.join(' && ')}' <${quoteShellWord(file)}`;
+  };
+  return [
+    '',
+    'Or copy, verify and unpack each one over SSH. On a server, this also sets up backups and monitoring:',
+    ...archives.filter(({ address }) => address !== null).map(format),
+  ];
 }

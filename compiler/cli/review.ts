@@ -1,4 +1,4 @@
-// `plan review` lists the code to review in a bundle.
+// `plan review` lists what a bundle changes, and the code to review.
 
 import { Command } from 'commander';
 import { setHelp } from './help.ts';
@@ -12,15 +12,16 @@ interface ReviewOptions extends OutputOptions {
 
 export function reviewCommand(): Command {
   const command = new Command('review')
-    .description('Verify a bundle and list the code to review.')
+    .description('Verify a bundle, and list its changes and the code to review.')
     .argument('<directory>', 'bundle directory')
     .option('--known <file>', 'list only code whose digest is not in this file', parseSingleValue)
     .option(
       '--digests',
-      'print the digest of every main section, function and other executable file, for --known',
+      'print the digest of every main section, function, other executable file and client host, for --known',
     );
   return setHelp(outputOptions(command).action(run), {
     examples: {
+      'plan review recovery': 'show every change that its scripts can make',
       'plan review recovery --digests >reviewed.txt': 'record what you have reviewed',
       'plan review recovery-2 --known reviewed.txt': 'list only what has changed since',
     },
@@ -30,7 +31,7 @@ export function reviewCommand(): Command {
       2: 'could not run',
     },
     remark:
-      '--known ignores documents such as the runbook, and the inventory digest embedded in each script.',
+      "--known ignores documents such as the runbook, and the inventory digest embedded in each script. For a new client host, it lists only that host's values.",
   });
 }
 

@@ -51,7 +51,7 @@ async function run(target: string, options: VerifyOptions, command: Command): Pr
   }
 }
 
-function formatVerification(target: string, result: NonNullable<Verified['result']>): string {
+function formatVerification(target: string, result: Verified): string {
   const { files, hosts, absent, manifest, digest, signature } = result;
   const without = absent.length === 0 ? '' : `; not included: ${absent.join(', ')}`;
   const compare = digest === 'as given' ? 'as given' : 'compare it with the reviewed digest';

@@ -1,73 +1,65 @@
-// Writes reproducible .tar.gz files. Compression is done in JavaScript, because zlib's output
-// varies between processors and Node releases.
+// Writes reproducible .tar.gz files. Compression is done in JavaScript, because zlib's output varies
+// between processors and Node releases. A gzip file may consist of many members, so whatever recurs
+// in several files or archives is compressed only once.
 
 import { createHash } from 'node:crypto';
 import { closeSync, openSync, writeSync } from 'node:fs';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { gzipSync } from 'fflate';
-import { sha256 } from '../io/sha256.ts';
+import { memoize } from '../emit/memoize.ts';
 import { type Entry, endOfArchive, entryBlocks } from './tar.ts';
-
-/** Small files are grouped into gzip members of about this size. */
-const gzipMemberBytes = 4 * 1024 * 1024;
 
 export interface Written {
   readonly sha256: string;
   readonly bytes: number;
 }
 
-/** Compressed members by the sha256 of their blocks: every host gets the same tools. */
-export type Compressed = Map<string, Uint8Array>;
+/** The tar blocks of one file, as gzip members. */
+export type CompressedEntry = readonly Uint8Array[];
+
+/** What the scripts of a bundle have in common: the host tables, and everything from the functions on. */
+const sharedText =
+  /^(?:readonly -[aA] \w+=\((?:.*|\n(?: .*\n)*)\)\n)+|^# ---- functions\n[^\0]*/gmu;
+
+/** Below this, a member of its own costs more than it saves. */
+const smallestShared = 2048;
+
+export function createCompressor(): (entry: Entry) => CompressedEntry {
+  const compressShared = memoize((text) => compress(Buffer.from(text, 'latin1')));
+  return (entry) => {
+    const blocks = entryBlocks(entry);
+    if (!entry.path.endsWith('.sh')) return [compress(blocks)];
+    const members: Uint8Array[] = [];
+    let done = 0;
+    // In latin1, an index into the text is an index into the bytes.
+    for (const { 0: text, index } of blocks.toString('latin1').matchAll(sharedText)) {
+      if (text.length < smallestShared) continue;
+      members.push(compress(blocks.subarray(done, index)), compressShared(text));
+      done = index + text.length;
+    }
+    const rest = blocks.subarray(done);
+    const isPadding = rest.every((byte) => byte === 0);
+    return [...members, isPadding ? compressShared(rest.toString('latin1')) : compress(rest)];
+  };
+}
+
+const lastMember = compress(endOfArchive);
 
 /** Fails if the file already exists. */
-export async function writeArchive(
-  file: string,
-  entries: Iterable<Entry>,
-  known: Compressed,
-): Promise<Written> {
+export function writeArchive(file: string, entries: readonly CompressedEntry[]): Written {
   const hash = createHash('sha256');
   let bytes = 0;
   const descriptor = openSync(file, 'wx', 0o644);
-  const write = (part: Uint8Array): void => {
-    for (let at = 0; at < part.length; ) at += writeSync(descriptor, part, at);
-    hash.update(part);
-    bytes += part.length;
-  };
   try {
-    let waiting: Buffer[] = [];
-    let size = 0;
-    const flush = (): void => {
-      if (size > 0) write(compress(Buffer.concat(waiting)));
-      waiting = [];
-      size = 0;
-    };
-    for (const entry of entries) {
-      const blocks = entryBlocks(entry);
-      if (blocks.length > gzipMemberBytes) {
-        // Yield to the event loop so that signal handlers can run.
-        await nextTurn();
-        flush();
-        write(compressCached(blocks, known));
-        continue;
-      }
-      waiting.push(blocks);
-      size += blocks.length;
-      if (size > gzipMemberBytes) flush();
+    for (const members of [...entries, [lastMember]]) {
+      const part = Buffer.concat(members);
+      for (let at = 0; at < part.length; ) at += writeSync(descriptor, part, at);
+      hash.update(part);
+      bytes += part.length;
     }
-    waiting.push(endOfArchive);
-    size += endOfArchive.length;
-    flush();
   } finally {
     closeSync(descriptor);
   }
   return { sha256: hash.digest('hex'), bytes };
-}
-
-function compressCached(blocks: Buffer, known: Compressed): Uint8Array {
-  const key = sha256(blocks);
-  const found = known.get(key) ?? compress(blocks);
-  known.set(key, found);
-  return found;
 }
 
 function compress(bytes: Uint8Array): Uint8Array {

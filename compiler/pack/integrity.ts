@@ -1,117 +1,144 @@
-// Checks a complete or per-host bundle against its SHA256SUMS.
+// The one verdict on a complete or per-host bundle, for `plan verify`, `pack`, `review` and `diff`.
+// review.sh gives the same verdict on a host.
 
 import * as z from 'zod';
 import { checkLineEndings, manifestName, readManifest, signatureName } from '../bundle/bundle.ts';
-import { findAbsentHosts, mapScriptHosts } from '../bundle/detect.ts';
+import { mapScriptHosts, type ScriptHosts } from '../bundle/detect.ts';
+import { findOmittedFiles, type Holder, mapHolders } from '../bundle/holders.ts';
 import { findModeProblems, modeAdvice } from '../bundle/modes.ts';
 import { type HostId, id } from '../cluster/hosts.ts';
 import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { fail, type Result } from '../diagnostics/result.ts';
 import { sha256 } from '../io/sha256.ts';
-import { compareText } from '../text/characters.ts';
+import { findDifferingCopies } from './copies.ts';
 import type { BundleScan } from './scan.ts';
 
 export interface CheckedBundle {
   /** The sha256 of SHA256SUMS. */
   readonly manifest: string;
-  readonly cluster: string;
-  /** Every host of the cluster, in the order of the plan. */
-  readonly hosts: readonly HostId[];
+  /** The expected checksum of each file. */
+  readonly sums: ReadonlyMap<string, string>;
+  /** Null if no plan.json matches its checksum. */
+  readonly cluster: z.infer<typeof planObject>['cluster'] | null;
+  readonly scripts: ScriptHosts;
+  readonly holders: ReadonlyMap<string, Holder>;
+  /** The files that a per-host archive leaves out. */
+  readonly omitted: ScriptHosts;
   /** The hosts whose scripts are included, and those whose scripts are omitted. */
   readonly present: readonly HostId[];
   readonly absent: readonly HostId[];
-  /** Maps each script path to the host it runs on. */
-  readonly scripts: ReadonlyMap<string, HostId>;
-  /** The paths in SHA256SUMS that are present. */
-  readonly paths: readonly string[];
+  readonly findings: readonly Finding[];
 }
 
-/** `bundle` is null if the input is not a bundle at all. */
-export interface IntegrityResult {
-  readonly bundle: CheckedBundle | null;
-  readonly diagnostics: readonly Diagnostic[];
+/** Something that is wrong with a bundle. */
+export interface Finding {
+  readonly kind: 'changed' | 'missing' | 'extra' | 'mode' | 'copy';
+  /** Empty if it is about several files. */
+  readonly path: string;
+  readonly what: string;
 }
 
-/** `name` is the directory or archive, for diagnostics. */
-export function checkIntegrity(name: string, { files, texts }: BundleScan): IntegrityResult {
-  const text = texts.get(manifestName);
-  const asText = checkLineEndings(name, text ?? '');
-  if (asText !== null) return notABundle(asText);
-  const sums = text === undefined ? null : readManifest(text);
-  if (text === undefined || sums === null) {
-    return notABundle(problem('BUN030', name, `no valid ${manifestName} found in ${name}`));
+/** Fails if there is no usable SHA256SUMS. `name` is the directory or archive, for diagnostics. */
+export function checkIntegrity(name: string, scan: BundleScan): Result<{ bundle: CheckedBundle }> {
+  const { files, texts } = scan;
+  const text = texts.get(manifestName) ?? '';
+  const asText = checkLineEndings(name, text);
+  if (asText !== null) return fail(asText);
+  const entries = readManifest(text);
+  if (entries === null) {
+    return fail(problem('BUN030', name, `no valid ${manifestName} found in ${name}`));
   }
-  const expected = new Map(sums.map((sum) => [sum.path, sum.sha256]));
-  const hasValidChecksum = (path: string) => files.get(path)?.sha256 === expected.get(path);
-  const plans = readPlans(
-    [...expected.keys()].filter((path) => hasValidChecksum(path)),
-    texts,
+  const sums = new Map(entries.map((entry) => [entry.path, entry.sha256]));
+  const plans = [...texts].flatMap(([path, json]) =>
+    files.get(path)?.sha256 === sums.get(path) ? readPlanFile(path, json) : [],
   );
-  const [plan] = plans;
-  if (plan === undefined) {
-    return notABundle(
-      problem('BUN030', name, `${name} has no plan.json that matches ${manifestName}`),
-    );
-  }
-  const scripts = new Map(plans.flatMap((each) => [...each.scripts]));
-  const absent = findAbsentHosts(scripts, (path) => files.has(path));
-  const missing = [...expected.keys()].filter((path) => !files.has(path));
-  const changed = [...expected.keys()].filter((path) => files.has(path) && !hasValidChecksum(path));
-  const extra = [...files.keys()].filter(
-    (path) => !expected.has(path) && path !== manifestName && path !== signatureName,
-  );
-  const diagnostics = [
-    ...changed.map((path) =>
-      problem(
-        'BUN031',
-        name,
-        `${path} is sha256:${files.get(path)?.sha256}, not sha256:${expected.get(path)} (${manifestName})`,
-      ),
-    ),
-    ...missing
-      .filter((path) => !absent.has(scripts.get(path) ?? ''))
-      .map((path) => problem('BUN032', name, `${path} is missing`)),
-    ...extra.map((path) => problem('BUN033', name, `${path} is not listed in ${manifestName}`)),
-    ...findModeProblems(new Map([...files].map(([path, { mode }]) => [path, mode]))).map((fault) =>
-      problem('BUN034', name, fault),
-    ),
-  ];
-  const hosts = plan.cluster.hosts.map(({ id }) => id);
-  const withScripts = new Set(scripts.values());
+  const scripts = new Map(plans.flatMap((plan) => [...plan.scripts]));
+  const holders = mapHolders([...sums.keys()], scripts);
+  const omitted = findOmittedFiles(holders, (path) => files.has(path));
+
+  const cluster = plans[0]?.cluster ?? null;
+  const [withScripts, leftOut] = [new Set(scripts.values()), new Set(omitted.values())];
+  const hosts = (cluster?.hosts ?? []).map(({ id }) => id).filter((id) => withScripts.has(id));
   const bundle = {
     manifest: sha256(text),
-    cluster: plan.cluster.name,
-    hosts,
-    present: hosts.filter((host) => withScripts.has(host) && !absent.has(host)),
-    absent: hosts.filter((host) => absent.has(host)),
+    sums,
+    cluster,
     scripts,
-    paths: [...expected.keys()].filter((path) => files.has(path)).sort(compareText),
+    holders,
+    omitted,
+    present: hosts.filter((host) => !leftOut.has(host)),
+    absent: hosts.filter((host) => leftOut.has(host)),
+    findings: listFindings(scan, sums, omitted),
   };
-  return { bundle, diagnostics };
+  return { ok: true, bundle };
+}
+
+function listFindings(
+  { files, rejected, sharedCode }: BundleScan,
+  sums: CheckedBundle['sums'],
+  omitted: ScriptHosts,
+): readonly Finding[] {
+  const listed = [...sums].flatMap(([path, expected]): Finding | [] => {
+    const found = files.get(path)?.sha256;
+    if (found === expected || omitted.has(path)) return [];
+    if (found === undefined) {
+      return { kind: 'missing', path, what: rejected.get(path) ?? `${path} is missing` };
+    }
+    const what = `${path} is sha256:${found}, not sha256:${expected} (${manifestName})`;
+    return { kind: 'changed', path, what };
+  });
+  const extra = [...files.keys(), ...rejected.keys()]
+    .filter((path) => !sums.has(path) && path !== manifestName && path !== signatureName)
+    .map(
+      (path): Finding => ({
+        kind: 'extra',
+        path,
+        what: `${path} is not listed in ${manifestName}`,
+      }),
+    );
+  const modes = findModeProblems(new Map([...files].map(([path, { mode }]) => [path, mode])));
+  return [
+    ...listed,
+    ...extra,
+    ...modes.map((what): Finding => ({ kind: 'mode', path: '', what })),
+    ...findDifferingCopies(sharedCode).map((copy): Finding => ({ kind: 'copy', ...copy })),
+  ];
 }
 
 /** The cluster fields that all plan formats share. */
 const planObject = z.object({
-  cluster: z.object({ name: id, hosts: z.array(z.object({ id })) }),
+  cluster: z.object({
+    name: id,
+    hosts: z.array(z.looseObject({ id })),
+  }),
 });
 
-/** Parses each plan.json among the verified paths. */
-function readPlans(paths: readonly string[], texts: BundleScan['texts']) {
-  return paths.flatMap((path) => {
-    const [, folder] = /^((?:[^/]+\/)?)plan\.json$/u.exec(path) ?? [];
-    if (folder === undefined) return [];
-    const text = texts.get(path) ?? '';
-    try {
-      const value: unknown = JSON.parse(text);
-      const { cluster } = planObject.parse(value);
-      return [{ cluster, scripts: mapScriptHosts(value, folder) }];
-    } catch {
-      return [];
-    }
-  });
+function readPlanFile(path: string, json: string) {
+  const [, folder] = /^((?:[^/]+\/)?)plan\.json$/u.exec(path) ?? [];
+  if (folder === undefined) return [];
+  try {
+    const value: unknown = JSON.parse(json);
+    return [{ cluster: planObject.parse(value).cluster, scripts: mapScriptHosts(value, folder) }];
+  } catch {
+    return [];
+  }
 }
 
-function notABundle(found: Diagnostic): IntegrityResult {
-  return { bundle: null, diagnostics: [found] };
+const findingCodes = {
+  changed: 'BUN031',
+  missing: 'BUN032',
+  extra: 'BUN033',
+  mode: 'BUN034',
+  copy: 'REV005',
+} as const;
+
+/** `file` is the file that the diagnostic points at. */
+export function describeFinding({ kind, what }: Finding, file: string): Diagnostic {
+  return problem(findingCodes[kind], file, what);
+}
+
+export function describeMissingPlan(name: string): Diagnostic {
+  return problem('BUN030', name, `${name} has no plan.json that matches ${manifestName}`);
 }
 
 const problem = createDiagnosticFactory({
@@ -129,4 +156,8 @@ const problem = createDiagnosticFactory({
     'Remove it from the bundle.',
   ],
   BUN034: modeAdvice,
+  REV005: [
+    'Each function is reviewed only once, so all copies must be identical.',
+    'Do not run the script. Compile again and compare.',
+  ],
 });

@@ -1,22 +1,29 @@
 // Packs a bundle into one archive per host, plus a complete one.
 
-import { lstatSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { manifestName, signatureName } from '../bundle/bundle.ts';
 import { findEnclosingBundle } from '../bundle/detect.ts';
+import type { Holder } from '../bundle/holders.ts';
 import { isExecutable } from '../bundle/modes.ts';
 import { openStagingArea } from '../bundle/staging.ts';
 import { exists, isFile } from '../bundle/tree.ts';
 import type { HostId } from '../cluster/hosts.ts';
-import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { createDiagnosticFactory } from '../diagnostics/diagnostic.ts';
+import { type Report, reportCannotRun, reportProblems } from '../diagnostics/result.ts';
 import { getErrorMessage } from '../io/read.ts';
 import { sha256 } from '../io/sha256.ts';
 import { compareText } from '../text/characters.ts';
-import { type Compressed, type Written, writeArchive } from './archive.ts';
-import { type CheckedBundle, checkIntegrity } from './integrity.ts';
-import { type BundleScan, scanDirectory } from './scan.ts';
+import { type CompressedEntry, createCompressor, type Written, writeArchive } from './archive.ts';
+import {
+  type CheckedBundle,
+  checkIntegrity,
+  describeFinding,
+  describeMissingPlan,
+} from './integrity.ts';
+import { scanBundle } from './scan.ts';
 import { signManifest } from './sign.ts';
-import type { Entry } from './tar.ts';
 
 export interface PackRequest {
   /** Null: next to the bundle, with `-packed` after its name. */
@@ -26,156 +33,205 @@ export interface PackRequest {
   readonly progress: (doing: string) => void;
 }
 
-interface Packed extends Written {
+export interface PackedArchive extends Written {
   readonly file: string;
   /** Null: it is for all hosts. */
   readonly host: HostId | null;
+  readonly address: string | null;
+  /** Whether its host has backups and monitoring to set up. */
+  readonly hasSetUp: boolean;
   readonly files: number;
   readonly state: 'written' | 'unchanged';
 }
 
-/** `exit` is 0 on success, 1 if problems were found and 2 if the command could not run. */
-export interface PackOutcome {
-  readonly exit: 0 | 1 | 2;
-  readonly diagnostics: readonly Diagnostic[];
-  readonly result: {
-    readonly directory: string;
-    /** The top-level directory. It includes the digest, so different bundles never mix on a host. */
-    readonly folder: string;
-    readonly manifest: string;
-    readonly signed: boolean;
-    readonly archives: readonly Packed[];
-  } | null;
+export interface Packed {
+  readonly directory: string;
+  /** The top-level directory. It includes the digest, so different bundles never mix on a host. */
+  readonly folder: string;
+  readonly manifest: string;
+  readonly signed: boolean;
+  readonly archives: readonly PackedArchive[];
 }
 
+type Cluster = NonNullable<CheckedBundle['cluster']>;
+type Host = Cluster['hosts'][number];
+
 /** Packs a complete, verified bundle. Never overwrites a different archive. */
-export async function packBundle(directory: string, request: PackRequest): Promise<PackOutcome> {
+export async function packBundle(directory: string, request: PackRequest): Promise<Report<Packed>> {
   request.progress('Checking the bundle');
-  let scan: BundleScan;
-  try {
-    scan = scanDirectory(directory);
-  } catch (error) {
-    const what = `${directory} cannot be read: ${getErrorMessage(error)}`;
-    return failed(2, [problem('BUN035', directory, what)]);
+  const scanned = await scanBundle(directory, 'directory');
+  if (!scanned.ok) {
+    const what = `${directory} cannot be read: ${scanned.reason}`;
+    return reportCannotRun([problem('BUN035', directory, what)]);
   }
   const out = request.out ?? `${resolve(directory)}-packed`;
   const around = findEnclosingBundle(join(out, 'archive'));
   if (around !== null) {
-    return failed(2, [problem('BUN044', out, `${out} is in the bundle ${around}`)]);
+    return reportCannotRun([problem('BUN044', out, `${out} is in the bundle ${around}`)]);
   }
-  const { bundle, diagnostics: found } = checkIntegrity(directory, scan);
-  if (bundle === null) return failed(2, found);
-  // Modes are set while packing, so wrong ones on disk do not matter.
-  const diagnostics = found.filter(({ code }) => code !== 'BUN034');
-  const partial = bundle.absent.map((host) =>
-    problem('BUN036', directory, `the scripts for ${host} are missing`),
-  );
-  if (diagnostics.length + partial.length > 0) return failed(1, [...diagnostics, ...partial]);
-  const manifest = scan.texts.get(manifestName) ?? '';
-  let signature = scan.texts.get(signatureName) ?? null;
-  if (request.key !== null) {
-    const signed = signManifest(manifest, request.key);
-    if (typeof signed === 'string') {
-      const what = `${manifestName} cannot be signed with ${request.key}: ${signed}`;
-      return failed(2, [problem('BUN040', request.key, what)]);
-    }
-    signature = signed.text;
-  }
-  const added = [
-    { path: manifestName, mode: 0o644, bytes: Buffer.from(manifest) },
-    ...(signature === null
-      ? []
-      : [{ path: signatureName, mode: 0o644, bytes: Buffer.from(signature) }]),
+  const checked = checkIntegrity(directory, scanned.scan);
+  if (!checked.ok) return reportCannotRun(checked.diagnostics);
+  const { bundle } = checked;
+  if (bundle.cluster === null) return reportCannotRun([describeMissingPlan(directory)]);
+  const problems = [
+    // Modes are set while packing, so wrong ones on disk do not matter.
+    ...bundle.findings
+      .filter(({ kind }) => kind !== 'mode')
+      .map((finding) => describeFinding(finding, directory)),
+    ...bundle.absent.map((host) =>
+      problem('BUN036', directory, `the scripts for ${host} are missing`),
+    ),
   ];
+  if (problems.length > 0) return reportProblems(problems);
+
+  const unlisted = new Map([...scanned.scan.texts].filter(([path]) => !bundle.sums.has(path)));
+  if (request.key !== null) {
+    const signed = signManifest(unlisted.get(manifestName) ?? '', request.key);
+    if (!signed.ok) {
+      const what = `${manifestName} cannot be signed with ${request.key}: ${signed.reason}`;
+      return reportCannotRun([problem('BUN040', request.key, what)]);
+    }
+    unlisted.set(signatureName, signed.text);
+  }
   try {
-    return await write({ directory, out, bundle, scan, added }, request.progress);
+    const { cluster } = bundle;
+    const folder = `${cluster.name}-${bundle.manifest.slice(0, 12)}`;
+    return await writeArchives({ ...request, directory, out, folder, bundle, cluster, unlisted });
   } catch (error) {
     const what = `the archives cannot be written: ${getErrorMessage(error)}`;
-    return failed(2, [problem('BUN038', out, what)]);
+    return reportCannotRun([problem('BUN038', out, what)]);
   }
 }
 
-interface Packing {
+interface Packing extends PackRequest {
   readonly directory: string;
   readonly out: string;
+  readonly folder: string;
   readonly bundle: CheckedBundle;
-  readonly scan: BundleScan;
-  /** Entries that SHA256SUMS does not list. */
-  readonly added: readonly Entry[];
+  readonly cluster: Cluster;
+  /** SHA256SUMS and its signature, by path. */
+  readonly unlisted: ReadonlyMap<string, string>;
 }
 
 /** Stages all archives before publishing any of them. */
-async function write(
-  { directory, out, bundle, scan, added }: Packing,
-  progress: PackRequest['progress'],
-): Promise<PackOutcome> {
-  const { cluster, manifest, hosts, scripts, paths } = bundle;
-  const folder = `${cluster}-${manifest.slice(0, 12)}`;
+async function writeArchives(packing: Packing): Promise<Report<Packed>> {
+  const { out, folder, bundle, cluster, unlisted, progress } = packing;
   // Stage inside the output directory, which may be a mount point such as a USB stick.
   const work = openStagingArea(resolve(out, 'archives'));
-  const known: Compressed = new Map();
   try {
     mkdirSync(work.fresh);
-    const archives: (Packed & { readonly from: string })[] = [];
-    for (const host of [...hosts, null]) {
-      const name = `${cluster}-${host ?? nameForAll(hosts)}.tar.gz`;
+    const selectFiles = indexByHost(await compressFiles(packing));
+    const archives: PackedArchive[] = [];
+    const staged = new Map<string, string>();
+    for (const host of [...cluster.hosts, null]) {
+      const name = `${cluster.name}-${host?.id ?? nameForAll(cluster)}.tar.gz`;
       progress(`Packing ${name}`);
-      const wanted = paths.filter((path) => host === null || (scripts.get(path) ?? host) === host);
-      const entries = entriesOf(directory, folder, wanted, scan, added);
-      const from = join(work.fresh, name);
-      const written = await writeArchive(from, entries, known);
-      const file = join(out, name);
-      const state = isSame(file, written) ? 'unchanged' : 'written';
-      archives.push({ file, host, files: wanted.length + added.length, state, from, ...written });
+      await nextTurn();
+      const files = selectFiles(host);
+      const [file, draft] = [join(out, name), join(work.fresh, name)];
+      const written = writeArchive(
+        draft,
+        files.map(({ entry }) => entry),
+      );
+      const existing = await findEquivalent(file, written, files, packing);
+      if (existing === null) staged.set(file, draft);
+      archives.push({
+        file,
+        host: host?.id ?? null,
+        address: Array.isArray(host?.addresses) ? String(host.addresses[0]) : null,
+        hasSetUp: host?.mode === 'server' && bundle.sums.has('set-up.sh'),
+        files: files.length,
+        state: existing === null ? 'written' : 'unchanged',
+        ...(existing ?? written),
+      });
     }
-    const conflicts = archives
-      .filter(({ state, file }) => state === 'written' && exists(file))
-      .map(({ file }) => problem('BUN037', file, `${file} already exists with different contents`));
-    if (conflicts.length > 0) return failed(2, conflicts);
+    const conflicts = [...staged.keys()]
+      .filter(exists)
+      .map((file) => problem('BUN037', file, `${file} already exists with different contents`));
+    if (conflicts.length > 0) return reportCannotRun(conflicts);
     mkdirSync(out, { recursive: true });
-    for (const { state, from, file } of archives) {
-      if (state === 'written') renameSync(from, file);
-    }
-    const signed = added.some(({ path }) => path === signatureName);
-    const placed = archives.map(({ from, ...archive }) => archive);
-    return succeeded({ directory: out, folder, manifest, signed, archives: placed });
+    for (const [file, draft] of staged) renameSync(draft, file);
+    const signed = unlisted.has(signatureName);
+    const result = { directory: out, folder, manifest: bundle.manifest, signed, archives };
+    return { exit: 0, diagnostics: [], result };
   } finally {
     work.close();
   }
 }
 
+interface CompressedFile {
+  readonly path: string;
+  readonly holder: Holder;
+  readonly entry: CompressedEntry;
+}
+
+/** Throws if a file has changed since it was verified. */
+async function compressFiles({ directory, folder, bundle, unlisted, progress }: Packing) {
+  progress('Compressing the files');
+  const compress = createCompressor();
+  const files: CompressedFile[] = [];
+  for (const path of [...bundle.sums.keys(), ...unlisted.keys()]) {
+    await nextTurn(); // so that signal handlers can run
+    const text = unlisted.get(path);
+    const bytes = text === undefined ? readFileSync(join(directory, path)) : Buffer.from(text);
+    if (text === undefined && sha256(bytes) !== bundle.sums.get(path)) {
+      throw new Error(`${path} changed while it was being packed`);
+    }
+    const mode = isExecutable(path) ? 0o755 : 0o644;
+    files.push({
+      path,
+      holder: bundle.holders.get(path) ?? { kind: 'everyone' },
+      entry: compress({ path: `${folder}/${path}`, mode, bytes }),
+    });
+  }
+  return files;
+}
+
+/** Returns a function that selects the files of a host, or all of them, in path order. */
+function indexByHost(files: readonly CompressedFile[]) {
+  const scriptsOf = new Map<string, CompressedFile[]>();
+  for (const file of files) {
+    if (file.holder.kind !== 'script') continue;
+    const scripts = scriptsOf.get(file.holder.host) ?? [];
+    scriptsOf.set(file.holder.host, scripts);
+    scripts.push(file);
+  }
+  const common = files.filter(({ holder }) => holder.kind === 'everyone');
+  // A server may follow, or set up monitoring from, the runbook of any recovery host.
+  const documents = files.filter(({ holder }) => holder.kind === 'document');
+  const select = ({ id, mode }: Host) => [
+    ...common,
+    ...(mode === 'client' ? [] : documents),
+    ...(scriptsOf.get(id) ?? []),
+  ];
+  return (host: Host | null) =>
+    (host === null ? [...files] : select(host)).sort((a, b) => compareText(a.path, b.path));
+}
+
 /** `all`, unless a host has this name. */
-function nameForAll(hosts: readonly HostId[]): string {
+function nameForAll({ hosts }: Cluster): string {
   let name = 'all';
-  while (hosts.includes(name)) name += '-hosts';
+  while (hosts.some(({ id }) => id === name)) name += '-hosts';
   return name;
 }
 
-function isSame(file: string, { bytes, sha256: sum }: Written): boolean {
-  return isFile(file) && lstatSync(file).size === bytes && sha256(readFileSync(file)) === sum;
-}
-
-/** Yields the files in path order. Throws if one changed after verification. */
-function* entriesOf(
-  directory: string,
-  folder: string,
-  paths: readonly string[],
-  scan: BundleScan,
-  added: readonly Entry[],
-): Generator<Entry> {
-  const others = new Map(added.map((entry) => [entry.path, entry]));
-  for (const path of [...paths, ...others.keys()].sort(compareText)) {
-    const other = others.get(path);
-    if (other !== undefined) {
-      yield { ...other, path: `${folder}/${path}` };
-      continue;
-    }
-    const bytes = readFileSync(join(directory, path));
-    if (sha256(bytes) !== scan.files.get(path)?.sha256) {
-      throw new Error(`${path} changed while it was being packed`);
-    }
-    yield { path: `${folder}/${path}`, mode: isExecutable(path) ? 0o755 : 0o644, bytes };
-  }
+/** Describes an existing archive that holds the same files. Earlier releases compressed them differently. */
+async function findEquivalent(
+  file: string,
+  written: Written,
+  files: readonly CompressedFile[],
+  { bundle, unlisted }: Packing,
+): Promise<Written | null> {
+  if (!isFile(file)) return null;
+  const bytes = readFileSync(file);
+  const existing = { sha256: sha256(bytes), bytes: bytes.length };
+  if (existing.sha256 === written.sha256) return existing;
+  const scanned = await scanBundle(file, 'archive');
+  if (!scanned.ok || scanned.scan.files.size !== files.length) return null;
+  const isSame = ({ path }: CompressedFile) =>
+    scanned.scan.files.get(path)?.sha256 ===
+    (bundle.sums.get(path) ?? sha256(unlisted.get(path) ?? ''));
+  return files.every(isSame) ? existing : null;
 }
 
 const problem = createDiagnosticFactory({
@@ -201,11 +257,3 @@ const problem = createDiagnosticFactory({
     'Specify a private key that ssh-keygen can use, or omit --sign.',
   ],
 });
-
-function failed(exit: 1 | 2, diagnostics: readonly Diagnostic[]): PackOutcome {
-  return { exit, diagnostics, result: null };
-}
-
-function succeeded(result: NonNullable<PackOutcome['result']>): PackOutcome {
-  return { exit: 0, diagnostics: [], result };
-}

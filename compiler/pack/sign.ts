@@ -5,18 +5,19 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { manifestName, signatureName } from '../bundle/bundle.ts';
+import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
 
 /** Prevents the signature from being reused for any other purpose. */
 const namespace = 'plan-bundle';
 
-/** Returns the signature or an error message. ssh-keygen may prompt for a passphrase. */
-export function signManifest(manifest: string, key: string): { readonly text: string } | string {
+/** ssh-keygen may prompt for a passphrase. */
+export function signManifest(manifest: string, key: string): Result<{ text: string }, Reason> {
   return inFolder((folder) => {
     const file = join(folder, manifestName);
     writeFileSync(file, manifest);
     const { status, message } = runKeygen(['-Y', 'sign', '-n', namespace, '-f', key, file], null);
-    if (status !== 0) return message;
-    return { text: readFileSync(join(folder, signatureName), 'utf8') };
+    if (status !== 0) return failBecause(message);
+    return { ok: true, text: readFileSync(join(folder, signatureName), 'utf8') };
   });
 }
 

@@ -1,12 +1,17 @@
 // Verifies the checksums, digest and signature of a bundle directory or archive.
 
-import { lstatSync } from 'node:fs';
 import { manifestName, signatureName } from '../bundle/bundle.ts';
+import { isDirectory } from '../bundle/tree.ts';
 import type { HostId } from '../cluster/hosts.ts';
 import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
-import { getErrorMessage } from '../io/read.ts';
-import { type CheckedBundle, checkIntegrity } from './integrity.ts';
-import { type BundleScan, scanArchive, scanDirectory } from './scan.ts';
+import { type Report, reportCannotRun, reportProblems } from '../diagnostics/result.ts';
+import {
+  type CheckedBundle,
+  checkIntegrity,
+  describeFinding,
+  describeMissingPlan,
+} from './integrity.ts';
+import { type BundleScan, scanBundle } from './scan.ts';
 import { checkSignature } from './sign.ts';
 
 export interface VerifyRequest {
@@ -16,49 +21,48 @@ export interface VerifyRequest {
   readonly signer: { readonly allowed: string; readonly identity: string } | null;
 }
 
-/** `exit` is 0 on success, 1 if problems were found and 2 if the command could not run. */
 export interface Verified {
-  readonly exit: 0 | 1 | 2;
-  readonly diagnostics: readonly Diagnostic[];
-  readonly result: {
-    readonly manifest: string;
-    readonly files: number;
-    /** The hosts whose scripts are included, and those whose scripts are omitted. */
-    readonly hosts: readonly HostId[];
-    readonly absent: readonly HostId[];
-    readonly digest: 'as given' | 'not given';
-    readonly signature: 'valid' | 'not checked' | 'none';
-  } | null;
+  readonly manifest: string;
+  readonly files: number;
+  /** The hosts whose scripts are included, and those whose scripts are omitted. */
+  readonly hosts: readonly HostId[];
+  readonly absent: readonly HostId[];
+  readonly digest: 'as given' | 'not given';
+  readonly signature: 'valid' | 'not checked' | 'none';
 }
 
 /** Recomputes every sum. Reads an archive without unpacking it. */
-export async function verifyBundle(target: string, request: VerifyRequest): Promise<Verified> {
-  let scan: BundleScan;
-  try {
-    const isFolder = lstatSync(target).isDirectory();
-    scan = isFolder ? scanDirectory(target) : await scanArchive(target);
-  } catch (error) {
-    const what = `${target} cannot be read as a bundle: ${getErrorMessage(error)}`;
-    return { exit: 2, diagnostics: [problem('BUN039', target, what)], result: null };
+export async function verifyBundle(
+  target: string,
+  request: VerifyRequest,
+): Promise<Report<Verified>> {
+  const scanned = await scanBundle(target, isDirectory(target) ? 'directory' : 'archive');
+  if (!scanned.ok) {
+    const what = `${target} cannot be read as a bundle: ${scanned.reason}`;
+    return reportCannotRun([problem('BUN039', target, what)]);
   }
-  const { bundle, diagnostics } = checkIntegrity(target, scan);
-  if (bundle === null) return { exit: 2, diagnostics, result: null };
+  const { scan } = scanned;
+  const checked = checkIntegrity(target, scan);
+  if (!checked.ok) return reportCannotRun(checked.diagnostics);
+  const { bundle } = checked;
+  if (bundle.cluster === null) return reportCannotRun([describeMissingPlan(target)]);
   const signature = signatureProblems(target, scan, request);
-  if (signature.some(({ code }) => code === 'BUN043')) {
-    return { exit: 2, diagnostics: signature, result: null };
-  }
-  const found = [...digestProblems(target, bundle, request), ...signature, ...diagnostics];
-  if (found.length > 0) return { exit: 1, diagnostics: found, result: null };
-  const { manifest, paths, present, absent } = bundle;
+  if (signature.some(({ code }) => code === 'BUN043')) return reportCannotRun(signature);
+  const problems = [
+    ...digestProblems(target, bundle, request),
+    ...signature,
+    ...bundle.findings.map((finding) => describeFinding(finding, target)),
+  ];
+  if (problems.length > 0) return reportProblems(problems);
   const signed = scan.texts.has(signatureName);
   return {
     exit: 0,
     diagnostics: [],
     result: {
-      manifest,
-      files: paths.length + 1,
-      hosts: present,
-      absent,
+      manifest: bundle.manifest,
+      files: bundle.sums.size - bundle.omitted.size + 1,
+      hosts: bundle.present,
+      absent: bundle.absent,
       digest: request.digest === null ? 'not given' : 'as given',
       signature: request.signer !== null ? 'valid' : signed ? 'not checked' : 'none',
     },

@@ -1,7 +1,10 @@
 // Reads the checks, changes and waits of a script from its bash syntax tree.
 
-import { forEachChild, parse, type SyntaxNode } from 'unbash';
-import { getGeneratedSection } from '../emit/parts.ts';
+import { readCalls, unquote } from '../bash/calls.ts';
+import { declaresChange } from '../emit/changes/collect.ts';
+import { readChangeList } from '../emit/changes/list.ts';
+import { memoize } from '../emit/memoize.ts';
+import { extractFunctions, getGeneratedSection } from '../emit/parts.ts';
 
 /** A simple command. Its words keep their quotes. */
 type Words = readonly string[];
@@ -12,21 +15,15 @@ const applyNames = ['apply', 'change', 'commands'];
 
 /** Lists the commands of each function, including conditional ones. Top-level commands have the key ''. */
 function parseCommands(text: string): ReadonlyMap<string, readonly Words[]> {
-  const functions = new Map<string, Words[]>([['', []]]);
-  const visit = (node: SyntaxNode, enclosing: string) => {
-    const scope = node.type === 'Function' ? node.name.value : enclosing;
-    if (!functions.has(scope)) functions.set(scope, []);
-    if (node.type === 'Command' && node.name !== undefined) {
-      functions.get(scope)?.push([node.name, ...node.args].map((word) => word.text));
-    }
-    forEachChild(node, (child) => visit(child, scope));
-  };
-  visit(parse(text), '');
-  return functions;
+  return new Map(
+    [...readCalls(text)].map(([name, calls]) => [
+      name,
+      calls.map(({ words }) => words).filter(([program]) => program !== '>'),
+    ]),
+  );
 }
 
 const isChange = ([name]: Words) => name === 'run' || name === 'mutate';
-const unquote = (word = '') => word.replace(/^(['"])(.*)\1$/su, '$2');
 
 export function analyzeScript(text: string) {
   const functions = parseCommands(text);
@@ -39,16 +36,26 @@ export function analyzeScript(text: string) {
     });
   const applied = expand(applyNames);
   const changes = applied.filter(isChange);
+  // An API request, or a program that runs in the background, does not go through `run`.
+  const declaring = extractFunctions(text)
+    .functions.filter(declaresChange)
+    .map(({ name }) => name);
+  const leadsToChange = (words: Words) =>
+    isChange(words) || words.some((word) => declaring.includes(word));
   return {
     guards: preflightNames
       .flatMap((name) => getBodyLines(getGeneratedSection(text), name))
       .filter((line) => !line.startsWith('#')),
     commands: changes.map((words) => words.join(' ')),
+    changes: readChangeList(text) ?? [],
     waits: listWaits(text, applied),
     /** The functions that can lead to a change. */
     mutating: new Set(
       [...functions.keys()].filter(
-        (name) => expand([name]).some(isChange) || changes.some(([, command]) => command === name),
+        (name) =>
+          declaring.includes(name) ||
+          expand([name]).some(leadsToChange) ||
+          changes.some(([, command]) => command === name),
       ),
     ),
   };
@@ -81,11 +88,11 @@ function listWaits(text: string, commands: readonly Words[]) {
     const [by = '', limit] = words;
     const position = waitDescriptions.get(by);
     if (position === undefined) return [];
-    const seconds = unquote(limit).replace(
+    const seconds = unquote(limit ?? '').replace(
       /(?:\$\{)?(DEADLINE_[A-Z]+)\}?/gu,
       (all, name: string) => deadlines.get(name) ?? all,
     );
-    return [{ by, seconds: `${seconds} s`, until: unquote(words[position]) }];
+    return [{ by, seconds: `${seconds} s`, until: unquote(words[position] ?? '') }];
   });
   return [
     ...waits,
@@ -94,7 +101,7 @@ function listWaits(text: string, commands: readonly Words[]) {
 }
 
 /** Returns the program or function that a line calls, looking past wrappers, tests and assignments. */
-export function findCommandName(line: string): string | null {
+export const findCommandName = memoize((line): string | null => {
   const statement = line.replace(/^(?:if|elif|while|until) (.*); (?:then|do)$/u, '$1');
   const commands = parseCommands(statement).get('') ?? [];
   const words =
@@ -103,4 +110,4 @@ export function findCommandName(line: string): string | null {
     [];
   const name = isChange(words) ? words[1] : words[words[0] === 'step' ? 2 : 0];
   return name !== undefined && /^[a-z][\w-]*$/u.test(name) ? name : null;
-}
+});

@@ -1,15 +1,14 @@
 // Opens one side of `plan diff`: a bundle or a plan.json.
 
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { manifestName, signatureName } from '../bundle/bundle.ts';
 import { mapScriptHosts, type ScriptHosts } from '../bundle/detect.ts';
-import { exists, isDirectory, isFile, listFiles } from '../bundle/tree.ts';
+import { isDirectory } from '../bundle/tree.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { fail, type Result } from '../diagnostics/result.ts';
 import { createScriptEmitter } from '../emit/scripts/script.ts';
 import { loadTemplates } from '../emit/templates.ts';
-import { inputName, planLimit, readInput, readText } from '../io/read.ts';
-import { sha256 } from '../io/sha256.ts';
+import { inputName, planLimit, readInputText } from '../io/read.ts';
 import { readPlan } from '../plan/read.ts';
 import { type OpenBundle, openBundle, readRecoveryScript } from './open.ts';
 
@@ -25,59 +24,58 @@ export interface DiffInput {
   readonly hosts: ScriptHosts;
   /** Hosts whose scripts are omitted from this per-host archive. */
   readonly absent: readonly string[];
+  /** The files that it leaves out. */
+  readonly omitted: ReadonlySet<string>;
 }
 
-export async function openDiffInput(path: string): Promise<DiffInput | readonly Diagnostic[]> {
+export async function openDiffInput(path: string): Promise<Result<{ input: DiffInput }>> {
   if (isDirectory(path)) {
-    const bundle = openBundle(path);
-    return 'code' in bundle ? [bundle] : sideOfBundle(bundle);
+    const opened = openBundle(path);
+    return opened.ok ? readBundleInput(opened.bundle) : opened;
   }
-  const text = await readInput(path, planLimit);
-  if (typeof text !== 'string') return [text];
-  const read = readPlan(text, inputName(path));
-  if (!read.ok) return read.diagnostics;
+  const file = await readInputText(path, planLimit);
+  if (!file.ok) return file;
+  const read = readPlan(file.text, inputName(path));
+  if (!read.ok) return read;
   const { plan } = read;
   const emitScript = createScriptEmitter(plan, loadTemplates());
-  return {
+  const input = {
     plans: new Map([['', plan]]),
     scripts: new Map(plan.scripts.map((script) => [script.path, () => emitScript(script).text])),
     files: null,
     hosts: mapScriptHosts(plan),
     absent: [],
+    omitted: new Set<string>(),
   };
+  return { ok: true, input };
 }
 
-const unlisted: ReadonlySet<string> = new Set([manifestName, signatureName]);
-
-function sideOfBundle(bundle: OpenBundle): DiffInput | readonly Diagnostic[] {
+/** Compares the files as they are, listed or not, because an extra script could be run by mistake. */
+function readBundleInput(bundle: OpenBundle): Result<{ input: DiffInput }> {
+  const { directory, scan, absent } = bundle;
   const plans = new Map<string, unknown>();
   const scripts = new Map<string, () => string | null>();
-  const files = new Map<string, string>();
-  const refused: Diagnostic[] = [];
-  // Include unlisted files, because an extra script could be run by mistake.
-  const extra = listFiles(bundle.directory).filter((path) => !unlisted.has(path));
-  for (const path of new Set([...bundle.sums.keys(), ...extra])) {
-    if (bundle.elsewhere.has(path)) continue;
-    const place = join(bundle.directory, path);
-    if (path === 'plan.json' || /^[^/]+\/plan\.json$/u.test(path)) {
+  const files = new Map([...scan.rejected.keys()].map((path) => [path, 'not a regular file']));
+  for (const path of new Set([...bundle.sums.keys(), ...scan.files.keys()])) {
+    if (path === manifestName || path === signatureName) continue;
+    if (/^(?:[^/]+\/)?plan\.json$/u.test(path)) {
       // Compare the raw JSON, so that any plan format works.
-      const text = readText(place);
       try {
-        plans.set(path.slice(0, -'plan.json'.length), JSON.parse(String(text)));
+        plans.set(path.slice(0, -'plan.json'.length), JSON.parse(scan.texts.get(path) ?? ''));
       } catch {
-        refused.push(typeof text === 'string' ? notJson(place) : text);
+        return fail(notJson(join(directory, path)));
       }
-    } else if (readRecoveryScript(bundle, path) !== null) {
-      scripts.set(path, () => readRecoveryScript(bundle, path));
     }
-    // Hash the file itself, which may not match SHA256SUMS.
-    if (!scripts.has(path) && exists(place)) {
-      files.set(path, isFile(place) ? sha256(readFileSync(place)) : 'not a regular file');
+    const file = scan.files.get(path);
+    if (readRecoveryScript(bundle, path) !== null) {
+      scripts.set(path, () => readRecoveryScript(bundle, path));
+    } else if (file !== undefined) {
+      files.set(path, file.sha256);
     }
   }
-  if (refused.length > 0) return refused;
   const hosts = new Map([...plans].flatMap(([folder, plan]) => [...mapScriptHosts(plan, folder)]));
-  return { plans, scripts, files, hosts, absent: [...new Set(bundle.elsewhere.values())] };
+  const omitted = new Set(bundle.omitted.keys());
+  return { ok: true, input: { plans, scripts, files, hosts, absent, omitted } };
 }
 
 function notJson(file: string): Diagnostic {

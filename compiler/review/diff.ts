@@ -1,12 +1,22 @@
 // Compares two bundles, attributing each change in a script to the plan value that caused it.
 
-import { extractFunctions, type ScriptParts, splitScript, summarizeScript } from '../emit/parts.ts';
+import { removeChangeList } from '../emit/changes/list.ts';
+import {
+  extractFunctions,
+  getGeneratedSection,
+  type ScriptParts,
+  splitScript,
+  summarizeScript,
+} from '../emit/parts.ts';
 import { runtimeName } from '../emit/review/reading-list.ts';
+import { quotedValue } from '../emit/templates.ts';
 import { sha256 } from '../io/sha256.ts';
+import { compareText } from '../text/characters.ts';
 import { findCommandName, preflightNames } from './commands.ts';
+import { diffChangeLists } from './diff-changes.ts';
 import type { DiffInput } from './diff-input.ts';
 import { isPlan3Script, listPlan3Steps } from './plan3.ts';
-import { changedValues, type ValueChange } from './values.ts';
+import { changedValues, hostPresence, type ValueChange } from './values.ts';
 
 /** A changed plan value and the places where it appears. */
 export interface ValueDifference extends ValueChange {
@@ -33,8 +43,12 @@ export interface Difference {
   readonly same: boolean;
   /** The hosts whose scripts are not compared, because one side is an archive for another host. */
   readonly absent: readonly string[];
+  /** In the lists of what the scripts change. */
+  readonly changes: readonly Change[];
   readonly values: readonly ValueDifference[];
   readonly scripts: readonly Change[];
+  /** Scripts of the same role and host whose path differs. */
+  readonly renamed: readonly Change[];
   readonly steps: readonly Change[];
   readonly guards: readonly Change[];
   /** Changed constants that no plan value explains. */
@@ -46,7 +60,15 @@ export interface Difference {
   readonly files: readonly Change[];
 }
 
-type Part = 'scripts' | 'steps' | 'guards' | 'scriptValues' | 'commands' | 'functions' | 'lines';
+type Part =
+  | 'changes'
+  | 'scripts'
+  | 'steps'
+  | 'guards'
+  | 'scriptValues'
+  | 'commands'
+  | 'functions'
+  | 'lines';
 
 /** Something in one script that differs. */
 interface ScriptEdit {
@@ -66,9 +88,14 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
   const absent = new Set([...old.absent, ...now.absent]);
   const textOf = ({ scripts, hosts }: DiffInput, path: string) =>
     absent.has(hosts.get(path) ?? '') ? null : (scripts.get(path)?.() ?? null);
-  for (const path of union(old.scripts, now.scripts)) {
-    for (const edit of diffScript(path, textOf(old, path), textOf(now, path))) {
-      const owners = values.filter(({ change }) => explains(change, edit));
+  const pairs = pairScripts(old, now);
+  const renamed = pairs.filter(({ oldPath, path }) => oldPath !== path);
+  const renumber = createRenumberer(renamed);
+  for (const { oldPath, path } of pairs) {
+    const before = textOf(old, oldPath);
+    for (const edit of diffScript(path, before && renumber(before, path), textOf(now, path))) {
+      const owners =
+        edit.part === 'changes' ? [] : values.filter(({ change }) => explains(change, edit));
       for (const owner of owners) {
         owner.scripts.add(path);
         if (edit.part === 'scriptValues') owner.values.add(edit.name);
@@ -87,6 +114,7 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
       .filter((edit) => edit.part === part)
       .map(({ name, scripts, before, after }) => change({ name, scripts, before, after }));
   const difference = {
+    changes: changesOf('changes'),
     values: values.map(({ change: value, ...places }) => ({
       ...value,
       scripts: [...places.scripts].sort(),
@@ -95,6 +123,9 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
       also: [...places.also].sort(),
     })),
     scripts: changesOf('scripts'),
+    renamed: renamed.map(({ oldPath, path }) =>
+      change({ name: path, scripts: [path], before: oldPath, after: path }),
+    ),
     steps: changesOf('steps'),
     guards: changesOf('guards'),
     scriptValues: changesOf('scriptValues'),
@@ -105,6 +136,46 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
   };
   const same = Object.values(difference).every((list) => list.length === 0);
   return { same, absent: [...absent], ...difference };
+}
+
+interface ScriptPair {
+  readonly oldPath: string;
+  readonly path: string;
+}
+
+/** A file name is the role and the hosts. Its number and `if-needed/` depend on the other hosts. */
+const scriptPosition = /(?<=^|\/)(?:if-needed\/)?\d+-(?=[^/]+$)/u;
+
+/** A script that only one side has is paired with its own path. */
+function pairScripts(old: DiffInput, now: DiffInput): readonly ScriptPair[] {
+  const getIdentity = (path: string) => path.replace(scriptPosition, '');
+  const moved = [...old.scripts.keys()].filter((path) => !now.scripts.has(path));
+  const movedByIdentity = new Map(moved.map((path) => [getIdentity(path), path]));
+  const pairs = [...now.scripts.keys()].map((path) => {
+    if (old.scripts.has(path)) return { oldPath: path, path };
+    const oldPath = movedByIdentity.get(getIdentity(path)) ?? path;
+    movedByIdentity.delete(getIdentity(path));
+    return { oldPath, path };
+  });
+  const paired = new Set(pairs.map(({ oldPath }) => oldPath));
+  const removed = moved
+    .filter((path) => !paired.has(path))
+    .map((path) => ({ oldPath: path, path }));
+  return [...pairs, ...removed].sort((a, b) => compareText(a.path, b.path));
+}
+
+/** Returns a function that gives the scripts that an old script mentions their new paths. */
+function createRenumberer(renamed: readonly ScriptPair[]) {
+  const newPaths = new Map(renamed.map(({ oldPath, path }) => [oldPath, path]));
+  return (script: string, ownPath: string) => {
+    const [folder = ''] = /^(?!(?:if-needed|before|undo)\/[^/]+$)[^/]+\//u.exec(ownPath) ?? [];
+    const generated = getGeneratedSection(script);
+    const renumbered = generated.replace(
+      /(?:if-needed\/)?\b\d+-[a-z0-9-]+\.sh/gu,
+      (path) => newPaths.get(folder + path)?.slice(folder.length) ?? path,
+    );
+    return renumbered + script.slice(generated.length);
+  };
 }
 
 function change(given: Omit<Change, 'what'>): Change {
@@ -129,6 +200,7 @@ function fileChanges(old: DiffInput, now: DiffInput): readonly Change[] {
   const { files: after } = now;
   if (before === null || after === null) return [];
   return union(before, after)
+    .filter((path) => !old.omitted.has(path) && !now.omitted.has(path))
     .filter((path) => before.get(path) !== after.get(path))
     .map((name) => {
       const texts = { before: before.get(name) ?? null, after: after.get(name) ?? null };
@@ -141,15 +213,29 @@ function union(a: ReadonlyMap<string, unknown>, b: ReadonlyMap<string, unknown>)
 }
 
 /** Whether the changed plan value accounts for this edit. */
-function explains({ before, after }: ValueChange, edit: ScriptEdit): boolean {
-  if (before === null || after === null || edit.before === null || edit.after === null) {
-    return false;
+function explains({ name, before, after }: ValueChange, edit: ScriptEdit): boolean {
+  if (edit.before === null || edit.after === null) return false;
+  // A host that is added or removed accounts for its own entry in a table.
+  if (before === null || after === null) {
+    const [shorter, longer] =
+      before === null ? [edit.before, edit.after] : [edit.after, edit.before];
+    return (
+      (before ?? after) === hostPresence &&
+      edit.part === 'scriptValues' &&
+      lacksOnlyEntryOf(name, shorter, longer)
+    );
   }
   // Short values occur by coincidence, so they must be the only difference.
   if (/^(\d{1,5}|true|false|none)$/u.test(before)) {
     return edit.before.replace(valuePattern(before), () => after) === edit.after;
   }
   return valuePattern(before).test(edit.before) && valuePattern(after).test(edit.after);
+}
+
+function lacksOnlyEntryOf(host: string, shorter: string, longer: string): boolean {
+  const normalize = (table: string) => table.replace(/(?<=\() +| +(?=\))| (?= )/gu, '');
+  const entry = new RegExp(`\\['${host}'\\]=${quotedValue.source}|(?<=[( ])'${host}'`, 'u');
+  return normalize(longer.replace(entry, '')) === normalize(shorter);
 }
 
 const words = new Map<string, RegExp>();
@@ -164,9 +250,16 @@ function valuePattern(value: string): RegExp {
   return pattern;
 }
 
-/** Where two scripts of one path differ. */
+/** Where two scripts of one role and host differ. */
 function diffScript(path: string, old: string | null, now: string | null): readonly ScriptEdit[] {
   if (old === now) return [];
+  const listEdits = diffChangeLists(old, now).map(
+    (edit): ScriptEdit => ({ part: 'changes', ...edit }),
+  );
+  return [...listEdits, ...diffCode(path, old, now)];
+}
+
+function diffCode(path: string, old: string | null, now: string | null): readonly ScriptEdit[] {
   if (old === null || now === null) {
     const titleOf = (text: string | null) => (text === null ? null : summarizeScript(text).title);
     return [{ part: 'scripts', name: path, before: titleOf(old), after: titleOf(now) }];
@@ -214,12 +307,12 @@ interface NamedLine {
   readonly text: string;
 }
 
-type LinesByPart = Record<Exclude<Part, 'scripts' | 'functions'>, NamedLine[]>;
+type LinesByPart = Record<Exclude<Part, 'changes' | 'scripts' | 'functions'>, NamedLine[]>;
 
 /** Groups the logical lines of a main section, naming each after its constant or command. */
 function classifyLines(main: string): LinesByPart {
   const lines: LinesByPart = { lines: [], scriptValues: [], guards: [], steps: [], commands: [] };
-  const joined = main
+  const joined = removeChangeList(main)
     .replace(/ \\\n\s*(?:# +)?/gu, ' ')
     .replace(/=\(\n[\s\S]*?\n\)/gu, (list) => list.replace(/\s+/gu, ' '));
   const plan3Steps = isPlan3Script(main) ? listPlan3Steps(joined) : [];

@@ -1,6 +1,7 @@
 // Formats the result of `plan diff` as text.
 
 import { describeAbsentHosts } from '../cluster/hosts.ts';
+import { abbreviateList } from '../emit/review/summary.ts';
 import type { Change, Difference, ValueDifference } from './diff.ts';
 import { formatScriptList } from './format-review.ts';
 
@@ -14,11 +15,13 @@ export function formatDiff(difference: Difference): string {
       ...textsOf(change),
     ]);
   const groups: readonly (readonly [string, readonly string[]])[] = [
+    ['What the scripts change', formatListChanges(difference.changes)],
     ['Values', values.map(valueLine)],
     [
       'Scripts',
       scripts.map(({ what, name, ...texts }) => `${name} ${what} (${texts.after ?? texts.before})`),
     ],
+    ['Renumbered scripts', formatRenamed(difference.renamed)],
     ['Steps', inScripts('step ', difference.steps)],
     ['Preflight checks', inScripts('check ', difference.guards)],
     ['Values in scripts', inScripts('', difference.scriptValues)],
@@ -36,6 +39,22 @@ export function formatDiff(difference: Difference): string {
     .filter(([, all]) => all.length > 0)
     .map(([title, all]) => `${title}\n${all.map((line) => `  ${line}\n`).join('')}`);
   return [...found, ...(without === '' ? [] : [`Compared${without.slice(1)}.\n`])].join('\n');
+}
+
+/** Groups the added and removed changes by the scripts that have them. */
+function formatListChanges(changes: readonly Change[]): readonly string[] {
+  const groups = new Map<string, string[]>();
+  for (const { scripts, before, after } of changes) {
+    const heading = `in ${formatScriptList(scripts)}`;
+    const line = before === null ? `  + ${after}` : `  - ${before}`;
+    groups.set(heading, [...(groups.get(heading) ?? []), line]);
+  }
+  return [...groups].flat(2);
+}
+
+function formatRenamed(renamed: readonly Change[]): readonly string[] {
+  if (renamed.length === 0) return [];
+  return [abbreviateList(renamed.map(({ before, after }) => `${before} -> ${after}`))];
 }
 
 function valueLine({ name, before, after, scripts, ...places }: ValueDifference): string {

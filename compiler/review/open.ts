@@ -1,91 +1,68 @@
-// Opens a bundle directory and checks it against SHA256SUMS.
+// Opens a bundle directory for `plan review` and `plan diff`.
 
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { checkLineEndings, manifestName, readManifest, signatureName } from '../bundle/bundle.ts';
-import { findOmittedScripts, type ScriptHosts } from '../bundle/detect.ts';
-import { isFile, listFiles } from '../bundle/tree.ts';
-import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { manifestName } from '../bundle/bundle.ts';
+import { isFile } from '../bundle/tree.ts';
+import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { fail, type Result } from '../diagnostics/result.ts';
 import { isRecoveryScript } from '../emit/parts.ts';
-import { readText } from '../io/read.ts';
-import { sha256 } from '../io/sha256.ts';
+import { readBundleText } from '../io/read.ts';
+import { type CheckedBundle, checkIntegrity, describeFinding } from '../pack/integrity.ts';
+import { type BundleScan, scanDirectory } from '../pack/scan.ts';
 
-/** A bundle that was opened. Its files are read one at a time: all of them may not fit in memory. */
-export interface OpenBundle {
+/** Its files are read one at a time: all of them may not fit in memory. */
+export interface OpenBundle extends CheckedBundle {
   readonly directory: string;
-  /** The sha256 of SHA256SUMS. */
-  readonly manifest: string;
-  /** The expected checksum of each file. */
-  readonly sums: ReadonlyMap<string, string>;
-  /** Scripts omitted from a per-host archive, with the hosts they run on. */
-  readonly elsewhere: ScriptHosts;
+  readonly scan: BundleScan;
 }
 
-export function openBundle(directory: string): OpenBundle | Diagnostic {
-  const path = join(directory, manifestName);
-  if (!isFile(path)) return notABundle(directory, `there is no ${manifestName} in ${directory}`);
-  const text = readText(path);
-  if (typeof text !== 'string') return text;
-  const asText = checkLineEndings(directory, text);
-  if (asText !== null) return asText;
-  const sums = readManifest(text);
-  if (sums === null) return notABundle(directory, `${path} is not a valid bundle manifest`);
-  return {
-    directory,
-    manifest: sha256(text),
-    sums: new Map(sums.map((sum) => [sum.path, sum.sha256])),
-    elsewhere: findOmittedScripts(directory),
-  };
+export function openBundle(directory: string): Result<{ bundle: OpenBundle }> {
+  if (!isFile(join(directory, manifestName))) {
+    return fail(problem('REV001', directory, `there is no ${manifestName} in ${directory}`));
+  }
+  const scan = scanDirectory(directory);
+  const checked = checkIntegrity(directory, scan);
+  if (checked.ok) return { ok: true, bundle: { ...checked.bundle, directory, scan } };
+  return fail(
+    ...checked.diagnostics.map((found) =>
+      found.code === 'BUN030' ? problem('REV001', directory, found.what) : found,
+    ),
+  );
 }
 
-function notABundle(file: string, what: string): Diagnostic {
-  return createDiagnostic('REV001', file, {
-    what,
-    why: 'It defines which files belong to the bundle.',
-    remedy: 'Specify a directory from "plan compile", or unpack an archive from "plan pack" first.',
-  });
+/** Returns null if the file is missing or unreadable. */
+export function readBundleFile({ directory, scan }: OpenBundle, path: string): string | null {
+  const read = scan.files.has(path) ? readBundleText(join(directory, path)) : null;
+  return read?.ok ? read.text : null;
 }
 
 /** Returns null if the file is unreadable or is not a recovery script. */
-export function readRecoveryScript({ directory }: OpenBundle, path: string): string | null {
-  if (!path.endsWith('.sh') || !isFile(join(directory, path))) return null;
-  const text = readText(join(directory, path));
-  return typeof text === 'string' && isRecoveryScript(text) ? text : null;
+export function readRecoveryScript(bundle: OpenBundle, path: string): string | null {
+  const text = path.endsWith('.sh') ? readBundleFile(bundle, path) : null;
+  return text !== null && isRecoveryScript(text) ? text : null;
 }
 
-/** What does not match SHA256SUMS: changed, missing and extra files. */
-export function verifyChecksums({ directory, sums, elsewhere }: OpenBundle): readonly Diagnostic[] {
-  const changed = [...sums].flatMap(([path, stated]) => {
-    if (elsewhere.has(path)) return [];
-    const found = digestAt(join(directory, path));
-    if (found === stated) return [];
-    const what = found.length === 64 ? `is sha256:${found}` : found;
-    return [
-      createDiagnostic('REV002', path, {
-        what: `${path}: ${manifestName} lists sha256:${stated}, but the file ${what}`,
-        why: 'It is not the file that was compiled and reviewed.',
-        remedy: 'Do not use it. Copy the reviewed bundle again.',
-      }),
-    ];
+/** The findings of `plan verify`, with this command's codes. File modes do not matter for reading. */
+export function describeFindings({ findings }: OpenBundle): readonly Diagnostic[] {
+  return findings.flatMap((finding) => {
+    const { kind, path, what } = finding;
+    if (kind === 'mode') return [];
+    if (kind === 'copy') return describeFinding(finding, path);
+    return problem(kind === 'extra' ? 'REV003' : 'REV002', path, what);
   });
-  const extra = listFiles(directory)
-    .filter((path) => path !== manifestName && path !== signatureName && !sums.has(path))
-    .map((path) =>
-      createDiagnostic('REV003', path, {
-        what: `${path} is not listed in ${manifestName}`,
-        why: 'It was not reviewed with the bundle and could be run by mistake.',
-        remedy: 'Remove it from the bundle.',
-      }),
-    );
-  return [...changed, ...extra];
 }
 
-/** The digest of a file, or why there is none. */
-function digestAt(path: string): string {
-  if (!isFile(path)) return 'is missing';
-  try {
-    return sha256(readFileSync(path));
-  } catch {
-    return 'cannot be read';
-  }
-}
+const problem = createDiagnosticFactory({
+  REV001: [
+    'It defines which files belong to the bundle.',
+    'Specify a directory from "plan compile", or unpack an archive from "plan pack" first.',
+  ],
+  REV002: [
+    'It is not the file that was compiled and reviewed.',
+    'Do not use it. Copy the reviewed bundle again.',
+  ],
+  REV003: [
+    'It was not reviewed with the bundle and could be run by mistake.',
+    'Remove it from the bundle.',
+  ],
+});

@@ -10,6 +10,9 @@ export interface ValueChange {
   readonly after: string | null;
 }
 
+/** The value that stands for a host itself. */
+export const hostPresence = 'in the cluster';
+
 /** The values that differ between two plans. Scripts and steps are compared in the scripts. */
 export function changedValues(before: unknown, after: unknown): readonly ValueChange[] {
   const [old, now] = [flattenPlan(before), flattenPlan(after)];
@@ -38,7 +41,7 @@ function flattenPlan(plan: unknown): ReadonlyMap<string, readonly string[]> {
   const { hosts, ...others } = asRecord(cluster);
   for (const host of Array.isArray(hosts) ? hosts : []) {
     const { id, ...own } = asRecord(host);
-    values.set(`${id}`, ['in the cluster']);
+    values.set(`${id}`, [hostPresence]);
     put(values, `${id}: `, own);
   }
   put(values, 'cluster ', others);
@@ -47,6 +50,7 @@ function flattenPlan(plan: unknown): ReadonlyMap<string, readonly string[]> {
   if (typeof rest.inventory === 'string') {
     values.set('inventory digest', [rest.inventory.slice(0, 12)]);
   }
+  if (typeof rest.runDigest === 'string') values.set('run digest', [rest.runDigest.slice(0, 12)]);
   for (const key of ['format', 'name']) {
     if (key in rest) values.set(`plan ${key}`, [scalar(rest[key])]);
   }

@@ -1,12 +1,78 @@
 # Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
 start_in_bundle() {
+  local changed
   parse_options "$@"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${SELF##*/} $*"; fi
   cd -- "${SELF%/*}/"
-  if [[ -f SHA256SUMS ]] && ! sha256sum --check --quiet --strict --ignore-missing SHA256SUMS >&2; then
-    die 78 'files in this bundle have been changed or are incomplete' 'copy the reviewed bundle again'
+  if [[ -f SHA256SUMS ]] && ! changed=$(list_changed_files); then
+    die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
   fi
   use_bundled_tools
   require_commands jq curl ip
   find_host
+  if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
+}
+
+# This is no reason to refuse during an incident: the scripts that are needed now may all be here.
+report_missing_scripts() {
+  local missing
+  load_bundle_contents
+  missing=$(list_missing_files | grep -e "-on-${HOST}\.sh\$") || return 0
+  warn "this copy of the bundle lacks ${missing//$'\n'/, }. Copy the reviewed bundle again if you can"
+}
+
+# Prints the files that do not match SHA256SUMS, and fails if there are any.
+list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
+
+# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. A file name does not tell its host, whose ID may contain -on-.
+load_bundle_contents() {
+  local plan host path
+  declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
+  mapfile -t LISTED_FILES < <(cut -c 67- SHA256SUMS)
+  for plan in plan.json */plan.json; do
+    if [[ ! -f "${plan}" ]]; then continue; fi
+    while read -r host path; do
+      path="${plan%plan.json}${path}"
+      HOST_OF_SCRIPT["${path}"]="${host}"
+      if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
+    done < <(list_planned_scripts "${plan}")
+  done
+}
+
+# Prints HOST PATH for each script of a plan. It reads the compiler's own layout, because a reviewer may not have jq.
+list_planned_scripts() {
+  local plan="$1"
+  awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
+}
+
+# A per-host archive leaves out all scripts of the other hosts, but never only some, and never those of every host.
+is_host_left_out() {
+  local host="$1"
+  ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
+}
+
+is_per_host_archive() {
+  local host
+  for host in "${HOST_OF_SCRIPT[@]}"; do
+    if is_host_left_out "${host}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the listed files that this copy should have, but does not.
+list_missing_files() {
+  local path
+  local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'
+  for path in "${LISTED_FILES[@]}"; do
+    if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
+    if [[ -e "${path}" || -L "${path}" ]]; then
+      echo "${path}"
+    elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
+      is_host_left_out "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
+    elif [[ "${path}" =~ ${document} ]]; then
+      is_host_left_out "${BASH_REMATCH[1]}" || echo "${path}"
+    elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
+      echo "${path}"
+    fi
+  done
 }

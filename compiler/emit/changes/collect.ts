@@ -37,7 +37,7 @@ export function findChangingFunctions(library: readonly BashFunction[]): Changin
   return new Map([...placed].filter(([name]) => changing.has(name)));
 }
 
-function declaresChange({ text }: BashFunction): boolean {
+export function declaresChange({ text }: Pick<BashFunction, 'text'>): boolean {
   return /^\s*# (?:Change|Irreversible): /mu.test(text);
 }
 

@@ -86,3 +86,13 @@ function readConditions(text: string): readonly Condition[] {
     isRare: rarely !== undefined,
   }));
 }
+
+/** Removes the line numbers, which move with every edit of a shared function. */
+export function removeChangeLines(script: string): string {
+  return script.replace(/^# {3,}\d+ (?=[! ] )/gmu, '# ');
+}
+
+/** Removes the entries and step headings, which is all that follows the legend. */
+export function removeChangeList(script: string): string {
+  return script.replace(/^(# Changes, by step.*\n(?:# \S.*\n)*)(?:# {3}.*\n)+/mu, '$1');
+}

@@ -1,35 +1,51 @@
-// Emits the REVIEW.md checklist and review.sh.
+// Emits REVIEW.md, REVIEW.html and review.sh.
 
 import type { Plan } from '../../plan/ir.ts';
-import { toolPath } from '../../tools/tool.ts';
 import { render } from '../render.ts';
-import type { EmittedFile } from '../scripts/script.ts';
+import { resolveDependencies } from '../scripts/link.ts';
+import { createScriptEmitter, type EmittedFile } from '../scripts/script.ts';
 import type { Templates } from '../templates.ts';
-import { countLines, createReadingList } from './reading-list.ts';
+import { emitReviewHtml } from './html.ts';
+import { createReadingList, planReading } from './reading-list.ts';
+import { selectExamples, summarizeChanges } from './summary.ts';
+import { buildReviewView } from './view.ts';
 
 /** Collects files as they are emitted, then generates the review files. */
 export function createReviewEmitter() {
   const reader = createReadingList();
-  return {
-    /** Returns the file as it is. */
-    add(file: EmittedFile): EmittedFile {
-      if (file.path.endsWith('.sh')) reader.add(file.path, file.text);
-      return file;
-    },
 
-    *files(title: string, { tools = [] }: Plan, templates: Templates): Generator<EmittedFile> {
-      const check = { path: 'review.sh', mode: 0o755, text: templates.reviewScript };
-      const rows = this.add(check) && reader.kinds();
-      const text = render(templates.review, {
-        title,
-        total: rows.reduce((sum, { main, added }) => sum + countLines(main) + added.lines, 0),
-        rows: rows.map(({ paths: [path = '', ...others], title: what, main, added }) => {
-          return { path, others: others.length, what, lines: countLines(main), added };
-        }),
-        tools: tools.map((tool) => ({ ...tool, path: toolPath(tool) })),
-      });
-      yield { path: 'REVIEW.md', mode: 0o644, text };
-      yield check;
-    },
-  };
+  /** Returns the file as it is. */
+  function add(file: EmittedFile): EmittedFile {
+    if (file.path.endsWith('.sh')) reader.add(file.path, file.text);
+    return file;
+  }
+
+  /** Shows the changes of `plan`, whose scripts were added first. */
+  function* files(title: string, plan: Plan, templates: Templates): Generator<EmittedFile> {
+    yield add(emitReviewScript(plan, templates));
+    const kinds = reader.kinds();
+    const folder = kinds[0]?.paths[0]?.replace(/[^/]*$/u, '') ?? '';
+    const examples = selectExamples(plan, folder);
+    const emitScript = createScriptEmitter(plan, templates);
+    const scripts = new Map([
+      ...kinds.map(({ paths: [path = ''], text }) => [path, text] as const),
+      ...examples.map(({ path, script }) => [path, emitScript(script).text] as const),
+    ]);
+    const summary = summarizeChanges(examples, (path) => scripts.get(path) ?? null);
+    const view = buildReviewView(plan, folder, summary, planReading(kinds));
+    const markdown = render(templates.review, { ...view, title });
+    yield { path: 'REVIEW.md', mode: 0o644, text: markdown };
+    const html = emitReviewHtml(title, markdown, scripts, templates);
+    yield { path: 'REVIEW.html', mode: 0o644, text: html };
+  }
+
+  return { add, files };
+}
+
+function emitReviewScript({ cluster }: Plan, templates: Templates): EmittedFile {
+  const { reviewScript, library } = templates;
+  const { functions } = resolveDependencies(library[cluster.orchestrator], reviewScript, {
+    functions: '',
+  });
+  return { path: 'review.sh', mode: 0o755, text: render(reviewScript, { functions }) };
 }

@@ -3,16 +3,15 @@
 import { sha256 } from '../../io/sha256.ts';
 import { memoizeLast } from '../memoize.ts';
 import { splitScript, stripValues, summarizeScript } from '../parts.ts';
+import { countLines, locateSections, type Section } from './sections.ts';
 
 /** Scripts that differ only in values such as host ids, addresses and paths. */
 export interface ScriptKind {
   readonly paths: string[];
-  /** The title, full text and main section of the first script. */
+  /** The title, full text and generated section of the first script. */
   readonly title: string;
   readonly text: string;
   readonly main: string;
-  /** The functions that no earlier kind contains. */
-  readonly added: { functions: number; lines: number };
 }
 
 /** A function or the runtime, with the scripts that contain it. */
@@ -40,7 +39,7 @@ export function createReadingList() {
   return {
     kinds: () => [...kinds.values()],
     shared: () => [...shared.values()],
-    /** Returns the script's main section. */
+    /** Returns the script's generated section. */
     add(path: string, text: string): string {
       const { main, functions, runtime, shape } = classifyScript(text);
       const kind = kinds.get(shape) ?? {
@@ -48,7 +47,6 @@ export function createReadingList() {
         title: summarizeScript(text).title,
         text,
         main,
-        added: { functions: 0, lines: 0 },
       };
       kinds.set(shape, kind);
       kind.paths.push(path);
@@ -56,22 +54,34 @@ export function createReadingList() {
         const known = shared.get(code);
         known?.scripts.push(path);
         if (known !== undefined || code === '') continue;
-        const lines = countLines(code);
         shared.set(code, {
           name,
           digest: sha256(code),
-          lines,
+          lines: countLines(code),
           isRuntime: code === runtime,
           scripts: [path],
         });
-        kind.added.functions += 1;
-        kind.added.lines += lines;
       }
       return main;
     },
   };
 }
 
-export function countLines(text: string): number {
-  return text.replace(/\n$/u, '').split('\n').length;
+/** What to read in one kind of script. */
+export interface Reading extends Pick<ScriptKind, 'paths' | 'title'> {
+  readonly main: Section;
+  /** The functions that no earlier kind contains. */
+  readonly functions: readonly Section[];
+  readonly lines: number;
+}
+
+export function planReading(kinds: readonly ScriptKind[]): readonly Reading[] {
+  const read = new Set<string>();
+  return kinds.map(({ paths, title, text }) => {
+    const { main, functions: all } = locateSections(text);
+    const functions = all.filter((section) => !read.has(section.text));
+    for (const section of functions) read.add(section.text);
+    const lines = [main, ...functions].reduce((sum, section) => sum + countLines(section.text), 0);
+    return { paths, title, main, functions, lines };
+  });
 }

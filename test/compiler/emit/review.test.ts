@@ -1,18 +1,43 @@
 import { expect, test } from 'vitest';
+import { parseFunctions } from '../../../compiler/bash/functions.ts';
 import { stripValues } from '../../../compiler/emit/parts.ts';
 import { filesOf, lost } from '../review/delivered.ts';
 
 const files = filesOf(lost);
 const sheet = files.find(({ path }) => path === 'REVIEW.md')?.text ?? '';
 
-test('the review sheet is one page, with every kind of script once', () => {
-  expect(sheet.split('\n').length).toBeLessThan(50);
+const linesOf = (path: string) => files.find((file) => file.path === path)?.text.split('\n') ?? [];
+
+test('every kind of script is listed once', () => {
   const scripts = files.filter(({ path }) => path.endsWith('.sh'));
-  const rows = [...sheet.matchAll(/^\| \[ \] \| `(.+?)`(?: and (\d+) more)?/gmu)];
+  const rows = [...sheet.matchAll(/^- \[ \] \[`(.+?)`\]\(\S+\)(?: and (\d+) similar)?/gmu)];
   const alike = rows.reduce((sum, [, , more = '0']) => sum + Number(more), 0);
   expect(rows.length + alike).toBe(scripts.length);
-  expect(sheet).toContain('`05-reattach-on-s-2.sh` and 1 more with different values');
 });
+
+test('every change links to its declaration', () => {
+  const links = [...sheet.matchAll(/\]\((\S+\.sh)#L(\d+)\)/gu)];
+  expect(links.length).toBeGreaterThan(50);
+  for (const [, path = '', line] of links) {
+    expect(linesOf(path)[Number(line) - 1]).toMatch(/^ *# (?:Change|Irreversible): /u);
+  }
+});
+
+test('every function links to its lines', () => {
+  const links = [...sheet.matchAll(/\[`(\w+)`\]\((\S+)#L(\d+)-L(\d+)\)/gu)];
+  expect(links.length).toBeGreaterThan(200);
+  for (const [, name, path = '', first, last] of links.filter(([, name]) => name !== 'runtime')) {
+    const code = linesOf(path).slice(Number(first) - 1, Number(last));
+    expect(parseFunctions(code.join('\n'))).toMatchObject([{ name, text: code.join('\n') }]);
+  }
+});
+
+test.each([/etcdctl put \S*\/databases\//u, /docker swarm leave --force/u, /docker kill/u])(
+  'the owner is asked about %s',
+  (command) => {
+    expect(/^## Questions.*?^## /msu.exec(sheet)?.[0]).toMatch(command);
+  },
+);
 
 test.each([
   ["run a 'b' 'c'", "run a 'd'", true],

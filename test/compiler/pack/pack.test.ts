@@ -17,13 +17,13 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { gzipSync } from 'node:zlib';
+import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Contents, emitBundle, withTools } from '../../../compiler/bundle/bundle.ts';
 import { deliverBundle } from '../../../compiler/bundle/deliver.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { sha256 } from '../../../compiler/io/sha256.ts';
-import { writeArchive } from '../../../compiler/pack/archive.ts';
+import { createCompressor, writeArchive } from '../../../compiler/pack/archive.ts';
 import { packBundle } from '../../../compiler/pack/pack.ts';
 import { checkSignature } from '../../../compiler/pack/sign.ts';
 import { type Entry, endOfArchive, entryBlocks, isSafePath } from '../../../compiler/pack/tar.ts';
@@ -35,6 +35,7 @@ import { openDiffInput } from '../../../compiler/review/diff-input.ts';
 import { formatDiff } from '../../../compiler/review/format-diff.ts';
 import { reviewBundle } from '../../../compiler/review/review.ts';
 import { asPlanned, inspectTools, toolFiles } from '../../../compiler/tools/inspect.ts';
+import { unwrap } from '../../tools/unwrap.ts';
 import { writeBundle } from '../../tools/write-bundle.ts';
 import { inventoryOf, inventoryText, type World } from '../inventories.ts';
 import { directoryOf, elsewhere, release } from '../tools/programs.ts';
@@ -50,7 +51,7 @@ const templates = loadTemplates();
 
 /** The files of a bundle with tools, as `plan compile --tools` makes them. */
 function contents(world: World): Contents {
-  const { tools } = inspectTools(directoryOf(release));
+  const { tools } = unwrap(inspectTools(directoryOf(release)));
   const plans = buildPlans(inventoryOf(world)).map((plan) =>
     withDigest({ ...plan, tools: asPlanned(tools) }),
   );
@@ -146,6 +147,29 @@ describe('the archives', () => {
     );
   });
 
+  test('before an incident, a client host gets no copies of the documents for each recovery host', async () => {
+    const { archives } = await packed(await made('with-client', { ...before, clients: ['-'] }));
+    const [server = [], , , client = [], all = []] = archives.map(({ file }) => listed(file));
+    expect(client.filter((path) => /^s-1\/(?!.*-on-c-1\.sh|manual\/|set-up)/u.test(path))).toEqual(
+      ['RUNBOOK.md', 'SHA256SUMS', 'plan.json', 'recover.sh', 'triage.sh'].map(
+        (name) => `s-1/${name}`,
+      ),
+    );
+    expect(server).toEqual(expect.arrayContaining(['s-2/RUNBOOK.html', 's-2/before/watch.sh']));
+    expect([server, client, all].map((paths) => paths.includes('REVIEW.html'))).toEqual([
+      false,
+      false,
+      true,
+    ]);
+  });
+
+  test('an archive with the same files is kept, however it was compressed', async () => {
+    const file = (await packed(recovery)).archives[0]?.file ?? '';
+    writeFileSync(file, gzipSync(gunzipSync(readFileSync(file))));
+    const [again] = (await packed(recovery)).archives;
+    expect(again).toMatchObject({ state: 'unchanged', sha256: sha256(readFileSync(file)) });
+  });
+
   test('the two printed commands verify it on a host, and review.sh rejects it if a script is missing', async () => {
     const { archives, folder, manifest } = await packed(recovery);
     const on = unpacked(archives[2]?.file ?? '', join(out, 'host'));
@@ -189,8 +213,8 @@ describe('the archives', () => {
       { path: 'a/b.sh', mode: 0o755, bytes: Buffer.from('text\n'.repeat(1000)) },
       { path: `a/${'long/'.repeat(40)}c`, mode: 0o644, bytes: Buffer.alloc(0) },
     ];
-    expect((await writeArchive(file, entries, new Map())).sha256).toBe(
-      'deb48a743aab7c4c1ae6887817a3bebca93ad9cef1195587711953483f6b5951',
+    expect(writeArchive(file, entries.map(createCompressor())).sha256).toBe(
+      'bcf89976583a72f828dd827823b75bf7e9353b104d01e6eb5b7251fa5cd3c7b2',
     );
     expect(listed(file)).toEqual(['b.sh', `${'long/'.repeat(40)}c`]);
   });
@@ -281,12 +305,11 @@ describe.each([
   };
   const compared = async (old: string, now: string) => {
     const [before, after] = [await openDiffInput(old), await openDiffInput(now)];
-    if (!('scripts' in before && 'scripts' in after)) throw new Error('no side');
-    return diffBundles(before, after);
+    return diffBundles(unwrap(before).input, unwrap(after).input);
   };
 
   test('passes compile --check, review and diff without the scripts of other hosts', async () => {
-    expect(await check()).toMatchObject({ exit: 0, diff: '', delivered: { absent } });
+    expect(await check()).toMatchObject({ exit: 0, diff: '', result: { absent } });
     expect(await reviewBundle(on, null)).toMatchObject({ exit: 0, result: { absent } });
     for (const other of [directory, on, ...(world === lost ? [join(on, 'plan.json')] : [])]) {
       for (const sides of [[on, other] as const, [other, on] as const]) {
@@ -349,7 +372,7 @@ describe('plan verify', () => {
     expect(said.map(({ diagnostics }) => diagnostics.map(({ code }) => code))).toEqual(
       Array(4).fill(['BUN045']),
     );
-    expect(await openDiffInput(directory)).toMatchObject([{ code: 'BUN045' }]);
+    expect(await openDiffInput(directory)).toMatchObject({ diagnostics: [{ code: 'BUN045' }] });
   });
 
   test('rejects anything that is not a bundle', async () => {

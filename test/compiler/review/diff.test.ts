@@ -1,3 +1,4 @@
+// @module-tag slow
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -10,6 +11,7 @@ import { type Difference, diffBundles } from '../../../compiler/review/diff.ts';
 import { type DiffInput, openDiffInput } from '../../../compiler/review/diff-input.ts';
 import { formatDiff } from '../../../compiler/review/format-diff.ts';
 import { changedValues } from '../../../compiler/review/values.ts';
+import { unwrap } from '../../tools/unwrap.ts';
 import { inventoryText } from '../inventories.ts';
 import { edit, filesOf, lost, scriptsOf, sharedFunction, written } from './delivered.ts';
 
@@ -30,8 +32,7 @@ const old = place(files);
 
 async function sideOf(path: string): Promise<DiffInput> {
   const side = await openDiffInput(path);
-  if (!('scripts' in side)) throw new Error(side.map(({ what }) => what).join('; '));
-  return side;
+  return unwrap(side).input;
 }
 
 async function compared(after: string, before = old): Promise<Difference> {
@@ -86,6 +87,39 @@ test('a changed address is shown with the files that it affects', async () => {
   const plans = await compared(join(after, 'plan.json'), join(old, 'plan.json'));
   expect(plans.values).toEqual(difference.values);
   expect(plans.files).toEqual([]);
+});
+
+test('the differences in the lists of changes come first', async () => {
+  const words = formatDiff(
+    await compared(place(filesOf({ ...lost, recovery: { revisionBump: 7 } }))),
+  );
+  expect(words).toMatch(
+    /^What the scripts change\n {2}in 1 script: 01-prepare-on-s-1.sh\n {4}- etcdutl .* 1000000000 .*\n {4}\+ etcdutl .* --bump-revision 7 /u,
+  );
+});
+
+test('scripts are matched by role and host, whatever their numbers', async () => {
+  const withClients = (count: number) =>
+    place(filesOf({ ...lost, clients: Array(count).fill('alive') }));
+  const difference = await compared(withClients(2), withClients(1));
+  expect(difference.renamed).toContainEqual(
+    expect.objectContaining({ name: expect.stringMatching(/-join-on-s-2\.sh$/u) }),
+  );
+  expect(difference.scripts.length).toBeGreaterThan(0);
+  for (const { what, name } of difference.scripts)
+    expect(`${what} ${name}`).toMatch(/^added .*c-2/u);
+  expect(
+    difference.changes
+      .flatMap(({ scripts: paths }) => paths)
+      .filter((path) => !path.includes('c-2')),
+  ).toEqual([]);
+  expect(difference).toMatchObject({
+    steps: [],
+    guards: [],
+    commands: [],
+    scriptValues: [],
+    lines: [],
+  });
 });
 
 test('a changed template line is shown with its function and the number of scripts', async () => {

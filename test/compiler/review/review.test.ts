@@ -1,7 +1,8 @@
+// @module-tag slow
 import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
 import { formatDigests, formatReview } from '../../../compiler/review/format-review.ts';
 import { reviewBundle } from '../../../compiler/review/review.ts';
@@ -76,13 +77,13 @@ test('with the digests of an older release, only the unlisted files are new', as
   const { result: now } = await reviewBundle(bundle, file);
   expect(now?.fresh?.map(({ name }) => name)).toEqual([
     ...['file before/alerts.yml', 'file before/watch.sh'],
-    ...['file recover.sh', 'file review.sh', 'file triage.sh'],
+    ...['file recover.sh', 'file review.sh', 'file set-up.sh', 'file triage.sh'],
   ]);
 });
 
 describe('after a change of the inventory', () => {
   const [plan] = buildPlans(inventoryOf(lost));
-  const token = plan?.inventory.slice(0, 12) ?? '';
+  const token = plan?.runDigest.slice(0, 12) ?? '';
   const changed = written(filesOf({ ...lost, recovery: { deadlines: { stop: 77 } } }));
   afterAll(() => rmSync(changed, { recursive: true }));
 
@@ -109,6 +110,56 @@ describe('after a change of the inventory', () => {
   });
 });
 
+describe.each([
+  ['an incident', { ...lost, clients: ['alive'] }, { ...lost, clients: ['alive', 'alive'] }],
+  [
+    'a systemd cluster before an incident',
+    { servers: ['-', '-'], clients: ['-'], orchestrator: 'systemd' },
+    { servers: ['-', '-'], clients: ['-', '-'], orchestrator: 'systemd' },
+  ],
+] as const)('after adding a client host to %s', (_, before, after) => {
+  const digests = join(mkdtempSync(join(place, 'client ')), 'reviewed.txt');
+  const [old, grown] = [written(filesOf(before)), written(filesOf(after))];
+  afterAll(() => {
+    for (const each of [old, grown]) rmSync(each, { recursive: true });
+  });
+  beforeAll(async () => {
+    const { result } = await reviewBundle(old, null);
+    writeFileSync(digests, result === null ? '' : formatDigests(result));
+  });
+
+  test('only its values are new', async () => {
+    const { exit, result } = await reviewBundle(grown, digests);
+    expect([exit, result?.fresh?.map(({ name }) => name)]).toEqual([1, ['host c-2']]);
+    expect(result && formatReview(result, 'reviewed.txt')).toMatch(
+      /values of host c-2\n {4}addresses: \["10\.0\.\d\.2"\]/u,
+    );
+  });
+
+  test('a script of that host that acts on another one is new too', async () => {
+    const path = scriptsOf(filesOf(after)).find((each) => each.includes('-remove-c-2-')) ?? '';
+    edit(grown, path, (text) => text.replace(/(?<=^ {2}step .*)'c-2'$/mu, "'c-1'"));
+    sumAgain(grown);
+    const { result } = await reviewBundle(grown, digests);
+    expect(result?.fresh?.map(({ name }) => name)).toEqual([`page ${path}`, 'host c-2']);
+  });
+});
+
+test('the changes of the usual recovery come first, with real values and their lines', async () => {
+  const { result } = await reviewBundle(bundle, null);
+  const [usual = '', rest = ''] =
+    (result && formatReview(result, null))?.split('RARER PATHS') ?? [];
+  const [, line] = /^ +(\d+) {3}docker service scale control-plane_s-1=0$/mu.exec(usual) ?? [];
+  const prepare = files.find(({ path }) => path === scripts[0])?.text.split('\n');
+  expect(prepare?.[Number(line)]).toContain('service scale');
+  expect(usual).toMatch(
+    /if the Swarm has no leader:\n(?:.*\n)? +\d+ ! +docker swarm init --force-new-cluster/u,
+  );
+  expect(usual).not.toMatch(/swarm leave|DELETE/u);
+  expect(rest).toMatch(/! +docker swarm leave --force/u);
+  expect(rest).toMatch(/! +DELETE http:\/\/10\.0\.1\.1:3000\/v1\/hosts\/s-2$/mu);
+});
+
 test('--json follows the steps into their functions', async () => {
   const { result } = await reviewBundle(bundle, null);
   const [prepare, restore] = result?.kinds ?? [];
@@ -132,7 +183,7 @@ test.each([lost, { servers: ['-', '-'] }] as const)(
     rmSync(directory, { recursive: true });
     const rows = emitted
       .find(({ path }) => path === 'REVIEW.md')
-      ?.text.match(/(?<=^\| \[ \] \| `)[^`]+/gmu);
+      ?.text.match(/(?<=^- \[ \] \[`)[^`]+/gmu);
     expect(rows).toContain('recover.sh');
     expect(result?.readingList.map(({ paths }) => paths[0])).toEqual(rows);
   },

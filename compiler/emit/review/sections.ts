@@ -1,0 +1,47 @@
+// Finds the lines of a script's main section and of each of its functions.
+
+import { getGeneratedSection, splitScript } from '../parts.ts';
+
+export interface Section {
+  readonly name: string;
+  readonly text: string;
+  readonly firstLine: number;
+  readonly lastLine: number;
+}
+
+export interface Sections {
+  readonly main: Section;
+  /** The shared functions, and last the runtime if the script has one. */
+  readonly functions: readonly Section[];
+}
+
+export function locateSections(script: string): Sections {
+  let [offset, line] = [0, 1];
+  /** Sections are located in order, so that the script is scanned only once. */
+  const locate = (name: string, text: string): Section => {
+    const start = script.indexOf(text, offset);
+    line += countLines(`${script.slice(offset, start)}.`) - 1;
+    offset = start;
+    return { name, text, firstLine: line, lastLine: line + countLines(text) - 1 };
+  };
+  const generated = getGeneratedSection(script);
+  const { functions, runtime } = splitScript(script);
+  return {
+    main: locate('main section', getMainCode(script)),
+    functions: [
+      ...functions.filter(({ text }) => !generated.includes(text)),
+      ...(runtime === '' ? [] : [{ name: 'runtime', text: runtime }]),
+    ].map(({ name, text }) => locate(name, text)),
+  };
+}
+
+/** The code that is a script's own: without its header and constants, which only repeat the inventory. */
+export function getMainCode(script: string): string {
+  const generated = getGeneratedSection(script);
+  const start = generated.search(/^# ---- main|^(?:#.*\n)*\w+\(\) /mu);
+  return generated.slice(Math.max(0, start)).trimEnd();
+}
+
+export function countLines(text: string): number {
+  return text.replace(/\n$/u, '').split('\n').length;
+}

@@ -1,0 +1,52 @@
+// Reviewers read each shared function once, so every copy of it in a bundle must be identical.
+
+import { extractFunctions, getGeneratedSection, splitScript } from '../emit/parts.ts';
+import { runtimeName } from '../emit/review/reading-list.ts';
+import { sha256 } from '../io/sha256.ts';
+
+/** Scripts that end with the same functions and runtime. */
+interface Variant {
+  /** The whole text of the first one. */
+  readonly script: string;
+  readonly paths: string[];
+}
+
+/** By the text that follows the generated section. Thousands of scripts have only a few dozen. */
+export type SharedCodeIndex = Map<string, Variant>;
+
+export function indexSharedCode(index: SharedCodeIndex, path: string, script: string): void {
+  const code = script.slice(getGeneratedSection(script).length);
+  const variant = index.get(code) ?? { script, paths: [] };
+  index.set(code, variant);
+  variant.paths.push(path);
+}
+
+/** Reports each version of a function that differs from its most common one. */
+export function findDifferingCopies(index: SharedCodeIndex) {
+  const versionsByName = new Map<string, Map<string, readonly string[]>>();
+  for (const [code, variant] of index) {
+    for (const { name, text } of listPieces(code, variant)) {
+      const versions = versionsByName.get(name) ?? new Map<string, readonly string[]>();
+      versionsByName.set(
+        name,
+        versions.set(text, [...(versions.get(text) ?? []), ...variant.paths]),
+      );
+    }
+  }
+  return [...versionsByName].flatMap(([name, versions]) => {
+    const [[usual, carriers] = ['', []], ...others] = [...versions].sort(
+      ([, a], [, b]) => b.length - a.length,
+    );
+    return others.map(([text, [path = '']]) => ({
+      path,
+      what: `${path}: ${name} is sha256:${sha256(text)}, in ${carriers.length} other script(s) sha256:${sha256(usual)}`,
+    }));
+  });
+}
+
+function listPieces(code: string, { script }: Variant) {
+  const { functions, runtime } = splitScript(script);
+  // A utility such as recover.sh has no runtime, and its own functions come before the shared ones.
+  if (runtime === '') return extractFunctions(code).functions;
+  return [...functions, { name: runtimeName, text: runtime }];
+}

@@ -1,0 +1,84 @@
+// A client host appears in tables throughout a bundle, and has scripts of its own. So that a new one does not make
+// all of that new, code is compared as it would be compiled with one stand-in for each state of client host. That is
+// only done for a file that is exactly what this compiler makes of the bundle's plan.
+
+import { emitBundle } from '../bundle/bundle.ts';
+import type { Host } from '../cluster/hosts.ts';
+import { loadTemplates } from '../emit/templates.ts';
+import { sha256 } from '../io/sha256.ts';
+import type { Plan } from '../plan/ir.ts';
+import { readPlan } from '../plan/read.ts';
+import type { OpenBundle } from './open.ts';
+
+export interface StandIns {
+  /** For the path of a file, the text of its counterpart. */
+  readonly texts: ReadonlyMap<string, string>;
+  /** The digests of the inventory that those texts contain. */
+  readonly inventory: readonly string[];
+  /** Their values are all that the counterparts leave out. */
+  readonly clients: readonly Host[];
+}
+
+/** `plans` are by folder. Returns null if there is no client host, or if the bundle is from another release. */
+export function compileStandIns(
+  bundle: OpenBundle,
+  plans: ReadonlyMap<string, Plan>,
+): StandIns | null {
+  const [first] = plans.values();
+  const clients = first?.cluster.hosts.filter(({ mode }) => mode === 'client') ?? [];
+  const reduced = [...plans.values()].flatMap(replaceClients);
+  if (clients.length === 0 || reduced[0] === undefined || reduced.length !== plans.size)
+    return null;
+
+  const templates = loadTemplates();
+  const counterparts = new Map(
+    [...emitBundle(reduced, null, templates)].map(({ path, text }) => [path, text]),
+  );
+  const pathMap = new Map(
+    [...plans].flatMap(([folder, plan], index) =>
+      mapScriptPaths(folder, plan, reduced[index] as Plan),
+    ),
+  );
+  const texts = new Map<string, string>();
+  for (const { path, text } of emitBundle([...plans.values()], null, templates)) {
+    const counterpart = counterparts.get(pathMap.get(path) ?? path);
+    const isAsCompiled = sha256(text) === bundle.scan.files.get(path)?.sha256;
+    if (isAsCompiled && counterpart !== undefined) texts.set(path, counterpart);
+  }
+  const inventory = [reduced[0].inventory, reduced[0].runDigest];
+  return texts.has('recover.sh') ? { texts, inventory, clients } : null;
+}
+
+function getStandInId({ id, mode, state }: Host): string {
+  return mode === 'client' ? `stand-in-${state ?? 'client'}` : id;
+}
+
+function replaceClients(plan: Plan): readonly Plan[] {
+  const { hosts, orchestrator, stack } = plan.cluster;
+  const [server] = hosts as readonly [Host];
+  const toStandIn = (host: Host): Host => {
+    const id = getStandInId(host);
+    const service = orchestrator === 'swarm' ? `${stack}_${id}` : server.service;
+    const { mode, state } = host;
+    return { ...server, id, mode, state, service, addresses: [`${id}.invalid`], machineId: null };
+  };
+  const standIns = new Map(
+    hosts.map((host) => [getStandInId(host), host.mode === 'client' ? toStandIn(host) : host]),
+  );
+  // A plan that names no compiler is rebuilt from its values.
+  const { digest: _, compiler: __, ...values } = plan;
+  const cluster = { ...plan.cluster, hosts: [...standIns.values()] };
+  const rebuilt = readPlan(JSON.stringify({ ...values, cluster }), 'plan.json');
+  return rebuilt.ok ? [rebuilt.plan] : [];
+}
+
+function mapScriptPaths(folder: string, plan: Plan, reduced: Plan) {
+  const standInIds = new Map(plan.cluster.hosts.map((host) => [host.id, getStandInId(host)]));
+  const paths = new Map(
+    reduced.scripts.map(({ role, subject, path }) => [`${role} ${subject}`, path]),
+  );
+  return plan.scripts.map(({ role, subject, path }) => {
+    const counterpart = paths.get(`${role} ${standInIds.get(subject)}`);
+    return [folder + path, folder + (counterpart ?? '')] as const;
+  });
+}

@@ -1,0 +1,130 @@
+// @module-tag slow
+// REVIEW.html in a real Chromium: a change opens its code, offline, and the usual recovery fits on two pages.
+
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { AxeResults } from 'axe-core';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { emitBundle } from '../../compiler/bundle/bundle.ts';
+import { loadTemplates } from '../../compiler/emit/templates.ts';
+import { parseInventory } from '../../compiler/inventory/parse.ts';
+import { buildPlans } from '../../compiler/pipeline/compile.ts';
+import { bundleOf } from '../goldens.ts';
+import { unwrap } from '../tools/unwrap.ts';
+import { startChromium } from './chromium.ts';
+import { hostile } from './inventories.ts';
+
+vi.setConfig({ testTimeout: 120_000 });
+
+const folder = mkdtempSync(join(tmpdir(), 'review pages '));
+const three = await bundleOf('three-servers-two-lost');
+let browser: Browser;
+
+beforeAll(async () => {
+  browser = await startChromium();
+});
+afterAll(async () => {
+  await browser?.close();
+  rmSync(folder, { recursive: true });
+});
+
+/** Opens the page without the rest of its bundle, and fails the test on any request or error. */
+async function open(files: Iterable<{ path: string; text: string }>, width = 1400): Promise<Page> {
+  const file = join(folder, 'REVIEW.html');
+  writeFileSync(file, [...files].find(({ path }) => path === 'REVIEW.html')?.text ?? '');
+  const page = await browser.newPage({ viewport: { width, height: 900 }, offline: true });
+  const problems: string[] = [];
+  page.on('console', (message) => problems.push(message.text()));
+  await page.goto(pathToFileURL(file).href);
+  page.on('request', (request) => problems.push(request.url()));
+  onTestFinished(async () => {
+    await page.close();
+    expect(problems).toEqual([]);
+  });
+  return page;
+}
+
+test.each([1400, 400])(
+  'at %i pixels, a change opens its code, and a call in it opens that function',
+  async (width) => {
+    const page = await open(three, width);
+    const panel = page.locator('aside section:visible');
+    expect(await panel.count()).toBe(0);
+
+    const change = page
+      .getByRole('link', { name: /^docker swarm init --force-new-cluster/u })
+      .first();
+    await change.scrollIntoViewIfNeeded();
+    const place = await change.boundingBox();
+    await change.click();
+    expect(await panel.locator('header').textContent()).toContain(
+      'revive_swarm in 01-prepare-on-host-1.sh',
+    );
+    const [, line] =
+      /^(\d+) +# Irreversible: docker swarm init/u.exec(
+        (await page.locator('mark:target').textContent()) ?? '',
+      ) ?? [];
+    expect(await change.locator('..').textContent()).toContain(`line ${line})`);
+    expect((await page.locator('mark:target').boundingBox())?.y).toBeLessThan(900);
+    expect(await change.boundingBox()).toEqual(place);
+
+    await panel.getByRole('link', { name: 'close_manager_connections' }).click();
+    expect(await panel.textContent()).toContain('run ss --kill');
+    await panel.getByRole('link', { name: 'Close', exact: true }).click();
+    expect(await panel.count()).toBe(0);
+    expect(await change.boundingBox()).toEqual(place);
+  },
+);
+
+test('every link leads to a place on the page', async () => {
+  const page = await open(three);
+  const targets = await page
+    .locator('a')
+    .evaluateAll((links) => links.map((link) => link.getAttribute('href')));
+  const ids = new Set(
+    await page.locator('[id]').evaluateAll((all) => all.map(({ id }) => `#${id}`)),
+  );
+  expect(targets.length).toBeGreaterThan(500);
+  expect(targets.filter((target) => !ids.has(target ?? ''))).toEqual([]);
+});
+
+test.each(['three-servers-two-lost', 'total-loss', 'systemd'])(
+  'the usual recovery of %s prints on two pages',
+  async (example) => {
+    const page = await open(await bundleOf(example));
+    const later = '#questions-for-the-clusters-owner';
+    await page.locator(`${later}, ${later} ~ *`).evaluateAll((all) => {
+      for (const element of all) element.remove();
+    });
+    for (const format of ['A4', 'Letter']) {
+      const sheets = (await page.pdf({ format })).toString('latin1').match(/\/MediaBox/gu);
+      expect(sheets?.length).toBeLessThanOrEqual(2);
+    }
+  },
+);
+
+test('it is accessible with code open', async () => {
+  const page = await open(three);
+  await page
+    .getByRole('link', { name: /^docker kill/u })
+    .first()
+    .click();
+  await page.evaluate(
+    readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8'),
+  );
+  // The list of functions is long, and all its links are alike.
+  const context = { exclude: ['#the-code ~ ul', 'aside section:not(:has(:target))'] };
+  const { violations } = await page.evaluate<AxeResults>(`axe.run(${JSON.stringify(context)})`);
+  expect(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`)).toEqual([]);
+});
+
+test('inventory values never become markup', async () => {
+  const text = JSON.stringify(hostile);
+  const plans = buildPlans(unwrap(parseInventory(text, 'hostile.json')).inventory);
+  const page = await open(emitBundle(plans, text, loadTemplates()));
+  expect(await page.locator('script, img, iframe, svg, a:not([href^="#"])').count()).toBe(0);
+});
