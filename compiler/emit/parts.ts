@@ -1,5 +1,6 @@
 // Splits an emitted script into its sections and reads its header. Works for every release.
 
+import { parseFunctions } from '../bash/functions.ts';
 import { memoize, memoizeLast } from './memoize.ts';
 import { quotedValue } from './templates.ts';
 
@@ -54,13 +55,8 @@ const splitSharedSections = memoize((text) => {
 
 /** Separates the top-level functions from the remaining lines. */
 export function extractFunctions(text: string) {
-  const functions: ScriptFunction[] = [];
-  const definition =
-    /(?:^#.*\n)*^([a-z_]+)\(\) (?:\{.*\}$|\{.*; \} +#.*$|[{(][\s\S]*?\n[})].*$)/gmu;
-  const rest = text.replace(definition, (code, name: string) => {
-    functions.push({ name, text: code });
-    return '';
-  });
+  const functions = parseFunctions(text).map(({ name, text }): ScriptFunction => ({ name, text }));
+  const rest = functions.reduce((remaining, each) => remaining.replace(each.text, ''), text);
   return { functions, rest: rest.replace(/\n{2,}/gu, '\n') };
 }
 

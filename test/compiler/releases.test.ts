@@ -23,6 +23,7 @@ import { buildTimeline, formatTimeline } from '../../compiler/record/timeline.ts
 import { diffBundles } from '../../compiler/review/diff.ts';
 import { openDiffInput } from '../../compiler/review/diff-input.ts';
 import { reviewBundle } from '../../compiler/review/review.ts';
+import { unwrap } from '../tools/unwrap.ts';
 import { edit } from './review/delivered.ts';
 
 const fixtures = fileURLToPath(new URL('../fixtures/releases/', import.meta.url));
@@ -188,10 +189,8 @@ describe.each(releases)('of %s', (commit) => {
   test('plan diff: bundles and plans', async () => {
     for (const old of ['lost', 'lost/plan.json']) {
       const [before, after] = [await openDiffInput(bundle(old)), await openDiffInput(newest)];
-      if (!('scripts' in before && 'scripts' in after)) throw new Error('not opened');
-      expect(diffBundles(before, after).values.map(({ name }) => name)).not.toContain(
-        'host-1: address',
-      );
+      const { values } = diffBundles(unwrap(before).input, unwrap(after).input);
+      expect(values.map(({ name }) => name)).not.toContain('host-1: address');
     }
   });
 });
