@@ -82,6 +82,17 @@ finish_recovery() {
   assert_primary host-2 '0 1 2 3 4'
 }
 
+@test "a replica that the backup does not know is reported for repair" {
+  with_replica "${three}" host-1 host-2
+  restore_stale_backup
+  mkdir -p "$(data_path host-2 instances/new/configs)"
+  printf 'name: app-n2-new\nscope: app:n2\n' >"$(data_path host-2 instances/new/configs/patroni.yaml)"
+  recovered host-2 'Log in to host-3'
+  recovered host-3 'Log in to host-1'
+  finish_recovery REPAIR
+  assert_output --partial 'app-n2-new on host-2 is not in the backup'
+}
+
 @test "a survivor that was off during a failover holds its old primary" {
   with_replica "${three}" host-1 host-2
   switch_off host-1

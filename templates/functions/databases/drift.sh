@@ -8,13 +8,33 @@ list_unknown_databases() {
   jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
 }
 
-# Prints the database id in each patroni.yaml that exists. Its scope is DATABASE:NODE.
-list_patroni_databases() {
-  local config_files=("$@")
+# Prints the database of each instance on this host. A scope is DATABASE:NODE.
+list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
+
+# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
+list_local_instances() {
   local file
-  for file in "${config_files[@]}"; do
-    if [[ -f "${file}" ]]; then sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"; fi
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}"
+    fi
   done
+}
+
+# A replica that was added after the backup cannot log in to etcd, so its node goes on without asking it.
+note_unknown_instances() {
+  local instances unknown scope instance note
+  instances=$(get_instances)
+  unknown=$(list_local_instances | jq -Rr --argjson known "${instances}" '(. / " ") as [$scope, $id]
+    | select(IN($scope; $known[].scope) and (IN($id; $known[].id) | not))')
+  if [[ -z "${unknown}" ]]; then return 0; fi
+  while read -r scope instance; do
+    note="${instance} on ${HOST} is not in the backup, and may have been the primary of ${scope}: keep a copy of its \
+data before you add it again, which rewinds it"
+    # Change: etcdctl put plan-recovery/repairs/<instance> ...
+    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${note}" </dev/null
+    warn "${note}"
+  done <<<"${unknown}"
 }
 
 describe_created_database() {
@@ -29,6 +49,7 @@ its original id and spec to ${RECOVERY_API}/v1/databases"
 report_database_drift() {
   local unknown known database lost advice
   set_marker from-backup
+  note_unknown_instances
   if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
     warn 'could not compare the deployed databases with the backup. Verification will try again'
     return 0

@@ -10,9 +10,11 @@ get_database_services() {
   docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
 
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
 list_deployed_databases() {
-  list_patroni_databases instances/*/configs/patroni.yaml
+  list_patroni_databases
   get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
 }
 

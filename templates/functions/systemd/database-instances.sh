@@ -1,14 +1,14 @@
 # Finds and queries the Postgres instances of a systemd cluster.
 
-# Prints the databases that have a Patroni unit on this host.
-list_deployed_databases() {
-  local unit_file config_file
+list_patroni_configs() {
+  local unit_file
   for unit_file in /etc/systemd/system/patroni-*.service; do
-    if [[ ! -f "${unit_file}" ]]; then continue; fi
-    config_file=$(sed -nE 's/^ExecStart=[^ ]+ //p' -- "${unit_file}")
-    list_patroni_databases "${config_file}"
+    if [[ -f "${unit_file}" ]]; then sed -nE 's/^ExecStart=[^ ]+ //p' -- "${unit_file}"; fi
   done
 }
+
+# Prints the databases that have a Patroni unit on this host.
+list_deployed_databases() { list_patroni_databases; }
 
 # The units of a lost database were lost with its hosts.
 remove_database_services() { :; }
