@@ -1,6 +1,6 @@
 // Finds the guards in a bash template, and makes each of them traceable and switchable at run time.
 
-import { forEachChild, parse, type SyntaxNode } from 'unbash';
+import { readCalls } from '../../compiler/bash/calls.ts';
 
 /** A call of `die` or of a `require_*` function. */
 export interface Guard {
@@ -20,18 +20,20 @@ function maskTags(template: string): string {
 }
 
 export function findGuards(file: string, source: string): readonly Guard[] {
+  const calls = readCalls(file.endsWith('.hbs') ? maskTags(source) : source);
   const guards: Guard[] = [];
-  const visit = (node: SyntaxNode, caller: string) => {
-    if (node.type === 'Command' && node.name && /^(die|require_\w+)$/u.test(node.name.text)) {
-      const prefix = `${file}:${caller}:${node.name.text}:`;
+  for (const [caller, commands] of calls) {
+    for (const {
+      words: [name = ''],
+      offset,
+    } of commands) {
+      if (!/^(die|require_\w+)$/u.test(name)) continue;
+      const prefix = `${file}:${caller}:${name}:`;
       const number = guards.filter(({ id }) => id.startsWith(prefix)).length + 1;
-      guards.push({ id: `${prefix}${number}`, offset: node.name.pos });
+      guards.push({ id: `${prefix}${number}`, offset });
     }
-    const inner = node.type === 'Function' ? node.name.value : caller;
-    forEachChild(node, (child) => visit(child, inner));
-  };
-  visit(parse(file.endsWith('.hbs') ? maskTags(source) : source), '');
-  return guards;
+  }
+  return guards.sort((a, b) => a.offset - b.offset);
 }
 
 /** Routes each guard through `call_guard`, which call-guard.sh defines. */
