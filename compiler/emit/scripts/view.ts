@@ -65,6 +65,7 @@ function buildPlanView(plan: Plan, hosts: readonly HostView[], recoveryHost: Hos
     removed: plan.scripts
       .filter(({ role, when }) => role === 'remove' && when === 'always')
       .map(({ subject }) => subject),
+    totalLoss,
     restart: recovery.restart,
     restartsTogether: recovery.restart === 'all-at-once',
     snapshot: {
