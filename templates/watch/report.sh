@@ -11,11 +11,15 @@ add_result() {
   MESSAGES[status]+="${message}; "
 }
 
-# A value that could not be determined is never added, so it cannot be mistaken for 0.
+# A value that could not be determined is never added, so it cannot be mistaken for 0. Samples are collected by
+# metric, because Prometheus requires those of one metric to stand together.
 add_metric() {
-  local name="plan_$1" value="$2" help="$3"
-  printf -v METRICS '%s# HELP %s %s\n# TYPE %s gauge\n%s{cluster="%s",host="%s"} %s\n' \
-    "${METRICS}" "${name}" "${help}" "${name}" "${name}" "${CLUSTER}" "${HOST}" "${value}"
+  local name="plan_$1" value="$2" help="$3" labels="${4:-}"
+  if [[ -z "${SAMPLES_OF["${name}"]:-}" ]]; then
+    METRIC_NAMES+=("${name}")
+    SAMPLES_OF["${name}"]="# HELP ${name} ${help}"$'\n'"# TYPE ${name} gauge"
+  fi
+  SAMPLES_OF["${name}"]+=$'\n'"${name}{cluster=\"${CLUSTER}\",host=\"${HOST}\"${labels:+,${labels}}} ${value}"
 }
 
 # Adds a metric that is 1 if a value is the expected one, and otherwise 0 with a warning.
@@ -30,9 +34,10 @@ add_flag() {
 }
 
 print_metrics() {
+  local name
   add_metric watch_timestamp_seconds "${NOW}" 'When watch.sh last ran.'
   add_metric watch_success "$((${#MESSAGES[UNKNOWN]} == 0))" 'Whether every check was conclusive.'
-  printf '%s' "${METRICS}"
+  for name in "${METRIC_NAMES[@]}"; do printf '%s\n' "${SAMPLES_OF["${name}"]}"; done
 }
 
 # Prints the results, worst first, and exits with the worst status.

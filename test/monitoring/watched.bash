@@ -33,6 +33,7 @@ CURL
   touch "${root}/backup.tar"
   write_status backup now "file ${root}/backup.tar" 'complete yes'
   write_status off-host-copy now
+  printf '%s\n' 'quorum etcd 2 3 yes 0' 'database db'{1,2}' 2 3 yes 60' >"${data}/plan-recovery/exposure"
   write_status rehearsal now 'result passed'
 }
 

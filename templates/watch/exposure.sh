@@ -1,0 +1,33 @@
+# The figures of the last rehearsal's table: what the loss of how many hosts would cost.
+
+check_exposure() {
+  local kind name read_only last_copy off_host age
+  if [[ ! -r plan-recovery/exposure ]]; then return 0; fi # check_rehearsal reports it
+  while read -r kind name read_only last_copy off_host age; do
+    if [[ "${kind}" == 'database' ]]; then
+      check_database_exposure "${name}" "${read_only}" "${last_copy}" "${off_host}" "${age}"
+    else
+      add_metric losses_to_lose_quorum "${read_only}" 'Fewest hosts whose loss ends the quorum.' "quorum=\"${name,,}\""
+    fi
+  done <plan-recovery/exposure
+}
+
+check_database_exposure() {
+  local database="$1" read_only="$2" last_copy="$3" off_host="$4" age="$5"
+  local label="database=\"${database}\"" help='Whether a repository is off the hosts of the database.'
+  add_metric database_losses_to_read_only "${read_only}" 'Fewest hosts whose loss stops all writes.' "${label}"
+  add_metric database_losses_to_last_copy "${last_copy}" 'Fewest hosts whose loss takes every instance.' "${label}"
+  if [[ "${off_host}" == 'no' ]]; then
+    add_metric database_off_host_repository 0 "${help}" "${label}"
+    if ((last_copy <= 1)); then add_result "${WARNING}" "database ${database} has one copy and no off-host repository"; fi
+    return
+  elif [[ "${off_host}" == 'yes' ]]; then
+    add_metric database_off_host_repository 1 "${help}" "${label}"
+  fi
+  if [[ "${age}" =~ ^[0-9]+$ ]]; then
+    add_metric database_backup_age_seconds "${age}" 'Age of the newest backup, at the last rehearsal.' "${label}"
+  fi
+  if [[ "${off_host}" == 'yes' ]] && { [[ ! "${age}" =~ ^[0-9]+$ ]] || ((age > 8 * DAY)); }; then
+    add_result "${WARNING}" "the last rehearsal found no backup of database ${database} from the 8 days before it"
+  fi
+}
