@@ -1,13 +1,18 @@
 # The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
+  local version
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
-  require_api_certificates
+  require_valid_api_certificates
   require_renamable_data
   require_free_loopback_ports
   require_service_as_planned
+  if [[ -e "${SCRATCH}/backup/running.json" ]]; then
+    version=$(get_installed_version)
+    require_version_of_backup 'this machine' "${version}"
+  fi
 }
 
 # Decides what to restore, given the inventory's choice. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
@@ -25,6 +30,8 @@ select_source() {
     SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
   elif has_marker id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
     SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
+  elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_responding "${planned_file}"; then
+    warn "${planned_file} is left out, because its file system does not respond"
   elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
     require_checksum "${planned_file}" "${planned_sha256}"
@@ -80,6 +87,7 @@ require_restored_data_unused() {
 require_checksum() {
   local file="$1" expected="$2"
   local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
+  require_responding "${file}" "${fix}"
   if [[ ! -f "${file}" ]]; then die 78 "${file} does not exist" "${fix}"; fi
   if [[ -z "${expected}" ]]; then return; fi
   actual=$(sha256sum <"${file}" | cut -d ' ' -f 1)
@@ -104,7 +112,7 @@ load_backup() {
     die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
-    CREDENTIALS_DIR="${directory}"
+    CREDENTIALS_DIR="${directory}" ARCHIVE_DIR="${directory}"
   elif [[ ! -e generated.config.json ]]; then
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
       "use a backup archive of ${HOST}${backup_host:+, or restore this one on a machine with the address of ${backup_host}}"
@@ -112,7 +120,7 @@ load_backup() {
 }
 
 require_usable_source() {
-  if [[ -n "${BACKUP_FILE}" ]]; then require_free_space "${BACKUP_FILE}" 2; fi
+  if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
   if [[ "${SOURCE}" == 'backup' ]]; then
     require_highest_revision "${BACKUP_REVISION}"
     require_backup_voters_fenced
@@ -124,6 +132,14 @@ require_usable_source() {
       require_highest_revision "${REVISION_OF["${HOST}"]}"
     fi
   fi
+}
+
+# Requires room for the snapshot and the restored data, which can be many times the size of a compressed backup.
+require_room_to_restore() {
+  local file_size snapshot_size
+  file_size=$(stat -L -c %s -- "${BACKUP_FILE}")
+  snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
+  require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
 }
 
 # Either the bundle or the backup is out of date, and no member is left to say which.
@@ -160,8 +176,14 @@ report_backup_loss() {
 # Exits because this host's data cannot be used, and lists the other sources.
 die_with_backups() {
   local problem="$1"
-  local backups revision created path age best=''
+  local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
   backups=$(list_backups)
+  # Without its log, the database lacks at most the last few changes, so it is usually newer than any backup.
+  if database_revision=$(get_intact_database_revision); then
+    info "Database file: revision ${database_revision}, intact: ${database}"
+    revision="${backups%%$'\t'*}"
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then printf -v best '%q' "${database}"; fi
+  fi
   while IFS=$'\t' read -r revision created path; do
     if [[ -z "${path}" ]]; then continue; fi
     age=$(get_age "${created}")
@@ -174,6 +196,14 @@ die_with_backups() {
   info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
   die 78 "${problem}" "restore a backup: bash recover.sh --from ${best:-FILE}"
 }
+
+# Prints the revision of this host's database file, or fails unless it is idle, consistent and of this cluster.
+get_intact_database_revision() {
+  local database='etcd/member/snap/db' fingerprint
+  [[ -f "${database}" ]] && flock --shared --nonblock "${database}" true || return
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
+  get_snapshot_facts "${database}" | jq -ne --arg ca "${fingerprint}" 'input | select(.ca == $ca).revision'
+} 2>/dev/null
 
 # Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
 prepare_snapshot() {
@@ -188,7 +218,7 @@ prepare_snapshot() {
   fi
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"
-    run extract_snapshot "${BACKUP_FILE}" "${candidate}"
+    run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
   require_highest_revision "${revision}"
@@ -215,24 +245,10 @@ install_credentials() {
     # Change: write ${name} (from the backup)
     copy_atomically "${CREDENTIALS_DIR}/${name}" "${name}"
   done
-  install_missing_files "${CREDENTIALS_DIR}/files"
+  install_archived_files
 }
 
 get_checksums() {
   local path="$1"
   find "${path}" -type f -exec sha256sum -- '{}' + 2>/dev/null | sort
-}
-
-# Copies the files of a tree to the same paths below /, unless they exist.
-install_missing_files() {
-  local tree="$1"
-  local paths path
-  if [[ ! -d "${tree}" ]]; then return; fi
-  paths=$(find "${tree}" -type f -printf '/%P\n')
-  while IFS= read -r path; do
-    if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
-    # Change: write <path> (each other file of the backup that is missing here)
-    run install -D -m 600 -- "${tree}${path}" "${path}"
-    info "Installed ${path} from the backup"
-  done <<<"${paths}"
 }

@@ -33,8 +33,10 @@ get_backup_kind() {
   local format size
   format=$(get_backup_format "${file}")
   size=$(stat -L -c %s -- "${file}")
-  if [[ "${format}" != 'snapshot' ]]; then
-    echo "${format}"
+  if [[ "${format}" == 'age' ]]; then
+    echo encrypted
+  elif [[ "${format}" != 'snapshot' ]]; then
+    echo archive
   elif ((size % 512 == 0)); then
     echo raw
   else

@@ -44,7 +44,7 @@ def alarm_finding:
     + {remedy: "do not recover. Paste this as root, to discard old revisions and clear the alarm:", commands}
   elif .name != null then
     finding("problem"; "alarms"; "etcd has raised the \(.name) alarm, and rejects writes")
-    + {remedy: "find the damaged member in the logs, stop it, and replace it: bash recover.sh --gone HOST"}
+    + {remedy: "the logs name the damaged member: stop its Control Plane, then on another server run bash recover.sh --reattach HOST"}
   else empty end;
 
 def hanging_path_finding:

@@ -19,6 +19,30 @@ load case
   refute grep -q secret-1 "${DATA}/plan-recovery/log"
 }
 
+@test "on ext4, the snapshot becomes the archive without being copied" {
+  local image="${BATS_TEST_TMPDIR}/disk"
+  truncate -s 64M "${image}"
+  mkfs.ext4 -q -b 4096 "${image}"
+  mount_at "${BACKUPS}" -o loop "${image}"
+  back_up
+  refute grep -q 'call_tar --create' "${DATA}/plan-recovery/log"
+  cd "${BATS_TEST_TMPDIR}"
+  tar -xf "$(newest)"
+  jq -r '.files | to_entries[] | "\(.value)  \(.key)"' manifest.json | sha256sum --check - manifest.sha256
+  rehearse
+}
+
+@test "years of backups do not fill the log, and the lines of recoveries stay" {
+  local log="${DATA}/plan-recovery/log" line='2026-01-01 00:00:00+0000  %s-on-host-1.sh  exit status 0\n'
+  mkdir "${log%/*}"
+  printf "${line}" 02-restore >"${log}"
+  yes "$(printf "${line}" snapshot)" | head -n 80000 >>"${log}"
+  back_up
+  assert_equal "$(head -n 1 "${log}")" "$(printf "${line}" 02-restore)"
+  assert [ "$(wc -l <"${log}")" -lt 1100 ]
+  assert [ "$(wc -l <"${log}.1")" -gt 80000 ]
+}
+
 @test "without a stack file, the running services are exported, unless they use Swarm secrets" {
   back_up
   tar -xOf "$(newest)" stack.yaml | diff - "${FIXTURES}/stack.expected"
@@ -45,9 +69,11 @@ load case
   mkdir -p "${drop_ins}"
   touch "${WORK}/site/api."{crt,key} "${drop_ins}/plan-start-guard.conf"
   echo "Environment=A=1 \"PGEDGE_HTTP__SERVER_KEY=${WORK}/site/api.key\"" >"${drop_ins}/tls.conf"
+  printf 'EnvironmentFile=-%s\n' "${WORK}"/site/{app,optional}.env >"${drop_ins}/variables.conf"
   echo "{\"http\": {\"server_cert\": \"${WORK}/site/api.crt\"}}" >"${WORK}/site/config.json"
   BUNDLE=systemd back_up
-  assert_equal "$(tar -tf "$(newest)" | sed -n 's,^files.*/,,p' | sort | xargs)" 'api.crt api.key config.json tls.conf'
+  assert_equal "$(tar -tf "$(newest)" | sed -n 's,^files.*/,,p' | sort | xargs)" \
+    'api.crt api.key app.env config.json tls.conf variables.conf'
   refute grep -qiE 'docker|swarm' "${WORK}"/systemd/before/*-on-host-1.sh
   rm "${WORK}/site/config.json"
   BUNDLE=systemd back_up 1 'is incomplete'
@@ -60,7 +86,7 @@ load case
   back_up 1 'the snapshot checksum does not match'
   BUNDLE=encrypted back_up 1 'the snapshot checksum does not match'
   wrap etcdctl 'real "$@"'
-  wrap tar 'real "$@" && if [[ "$1" == --create ]]; then corrupt plan-recovery/snapshots/.partial/*.tar "known value"; fi'
+  wrap tar 'real "$@" && if [[ "$*" == --create*archive.tar* ]]; then corrupt plan-recovery/snapshots/.partial/*.tar "known value"; fi'
   back_up 1 'the archive differs'
   assert_equal "$(kept) $(ls "${WORK}/remote")" '1 2 '
   assert [ -f "$(newest)" ]

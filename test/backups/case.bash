@@ -5,7 +5,7 @@ bats_load_library bats-assert
 load ../backups/host
 
 setup() {
-  rm -rf "${DATA:?}" "${WORK:?}"/{remote,site}
+  rm -rf "${DATA:?}" "${WORK:?}"/{remote,share,site}
   cp -a "${WORK}/pristine" "${DATA}"
   mkdir "${WORK}"/{remote,site}
   echo 'A=1' >"${WORK}/site/app.env"

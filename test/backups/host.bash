@@ -55,10 +55,14 @@ start_etcd() {
 }
 
 start_control_plane() {
-  python3 -m http.server --bind 192.168.104.1 --directory "${WORK}/api" 3000 >/dev/null 2>&1 3>&- &
+  # /v1/databases/db1/tasks is the file v1/databases.db1.tasks.
+  python3 -c 'import http.server as web, sys
+class Api(web.SimpleHTTPRequestHandler):
+    def translate_path(self, path): return sys.argv[1] + path.split("?")[0][4:].replace("/", ".")
+web.HTTPServer(("192.168.104.1", 3000), Api).serve_forever()' "${WORK}/api/v1/" >/dev/null 2>&1 3>&- &
   API_PID="$!"
-  jq -n --arg data "${DATA}" '[{Mounts: [{Source: $data, Destination: $data}], Config: {Env: []}}]' \
-    >"${WORK}/swarm/container.json"
+  jq -n --arg data "${DATA}" '[{Mounts: [{Source: $data, Destination: $data}],
+    Config: {Image: "control-plane:v0.10.0", Env: []}}]' >"${WORK}/swarm/container.json"
   start_etcd "$@"
   wait_for_url http://192.168.104.1:3000/v1/hosts
 }
@@ -74,12 +78,17 @@ stop_control_plane() {
 reset_fakes() {
   rm -rf "${WORK:?}"/{tools,swarm,api}
   mkdir -p "${WORK}"/{tools,swarm/certificates,api/v1}
-  ln -s "${ETCD_TOOLS}"/etcd* "${FIXTURES}/docker" "${WORK}/tools/"
+  ln -s "${ETCD_TOOLS}"/etcd* "${FIXTURES}"/{docker,ssh} "${WORK}/tools/"
+  ln -s "$(type -P node)" "${WORK}/swarm/"
+  echo control-plane:v0.10.0 >"${WORK}/swarm/images"
   cp "${FIXTURES}/services.json" "${WORK}/swarm/"
   echo '{}' >"${WORK}/swarm/docker-state.json"
   echo manager >"${WORK}/swarm/role"
   echo 'EC PRIVATE KEY' >"${WORK}/swarm/certificates/swarm-node.key"
-  echo '{"hosts": [{"id": "host-1"}]}' >"${WORK}/api/v1/hosts"
+  echo '{"version": "v0.10.0"}' >"${WORK}/api/v1/version"
+  echo '{"hosts": [{"id": "host-1", "cohort": {"member_id": "node1"}}]}' >"${WORK}/api/v1/hosts"
+  echo '{"id": "db1", "spec": {"nodes": []}, "instances": [{"host_id": "host-1"}, {"host_id": "host-2"}]}' \
+    >"${WORK}/api/v1/databases.db1"
   echo '{"databases": [{"id": "db1"}]}' >"${WORK}/api/v1/databases"
 }
 

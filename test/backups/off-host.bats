@@ -47,10 +47,29 @@ load case
   SERVER_PID="$!"
   wait_for_url http://127.0.0.1:3128
   rmdir "${WORK}/remote"
-  back_up 1 "could not be copied to ${WORK}/remote/acme/"
+  back_up 1 "could not be copied to backup.example.com:${WORK}/remote/acme/"
   cmp "${BATS_TEST_TMPDIR}"/acme/*.tar "$(newest)"
   assert [ ! -e "${DATA}/plan-recovery/off-host-copy" ]
   mkdir "${WORK}/remote"
   back_up 0 "WARNING: off-host copies are unencrypted, and contain the cluster's CA key"
   assert_equal "$(get_record off-host-copy encrypted)" no
+  rehearse
+  rm "${BATS_TEST_TMPDIR}"/acme/*.tar
+  rehearse 78 'has no copy that can be read back from store:acme/'
+  printf '[store]\ntype = alias\nremote = %s\n' "${WORK}/site" >/root/.config/rclone/rclone.conf
+  back_up 1 "${WORK}/site/acme is a directory on this host's own disk"
+}
+
+@test "a directory is off this host only on a network file system, and a remote only at another address" {
+  BUNDLE=mounted
+  mkdir -p "${WORK}/share" "${DATA}/plan-recovery"
+  echo 'time 1' >"${DATA}/plan-recovery/off-host-copy"
+  back_up 1 "is a directory on this host's own disk"
+  assert_equal "$(kept) $(ls "${WORK}/share")" '1 '
+  assert [ ! -e "${DATA}/plan-recovery/off-host-copy" ]
+  wrap findmnt 'if [[ "$*" == */share* ]]; then echo nfs4 nas.example.com:/backups; else real "$@"; fi'
+  back_up
+  assert [ -s "${WORK}/share/acme/$(get_record off-host-copy file)" ]
+  wrap getent 'echo 192.168.104.1'
+  BUNDLE=encrypted back_up 1 'backup.example.com is this host'
 }

@@ -17,7 +17,9 @@ fails() {
   set_clock '10 hours'
   mkdir -p "${DATA}/plan-recovery/rehearsing/copy/left-by-a-killed-run"
   rehearse 0 ' 1 writes from the last 10 h'
-  assert_equal "$(ls "${DATA}/plan-recovery" | xargs) $(kept)" 'backup log rehearsal snapshots 1'
+  assert_output --partial 'a new machine needs: control-plane:v0.10.0, docker 28.2.2, etcd 3.6.'
+  assert_output --partial 'WARNING: a new machine also needs the image control-plane:v0.10.0'
+  assert_equal "$(ls "${DATA}/plan-recovery" | xargs) $(kept)" 'backup exposure log rehearsal snapshots 1'
   assert_equal "$(get_record rehearsal result) $(get_record rehearsal revision)" 'passed 4'
 }
 
@@ -65,6 +67,21 @@ fails() {
   fails 78 'symlink or mount point'
   wrap etcdutl 'echo "etcdutl version: 3.7.0"'
   fails 69 'https://github.com/etcd-io/etcd/releases'
+}
+
+@test "a stack file that sets other variables than the running container is pointed out, without their values" {
+  edit_json "${WORK}/swarm/container.json" '.[0].Config.Env = ["PGEDGE_HOST_ID=host-1", "PGEDGE_MQTT__PASSWORD=secret-1"]'
+  rehearse 0 'WARNING: the stack file does not set PGEDGE_MQTT__PASSWORD as in the Control Plane that was running'
+}
+
+@test "tools that lack options are named, instead of the backup being called damaged" {
+  back_up
+  wrap tar 'echo "tar (busybox) 1.35.0"'
+  fails 69 'GNU tar is required, found: tar (busybox)'
+  wrap df 'exit 1'
+  rehearse 69 'install coreutils'
+  wrap jq 'echo jq-1.5-1-a5b5cbe'
+  rehearse 69 'jq 1.6 or later is required, found: 1.5'
 }
 
 @test "it finds the hosts and databases below etcd_key_root" {

@@ -46,6 +46,51 @@ repack() (
   diff -r certificates "${DATA}/certificates"
 }
 
+@test "the key can come from a pipe, and the archive can be compressed before or after it was encrypted" {
+  local dry_run=(01-prepare-on-host-1.sh --fenced host-2,host-3 --from "${bad}")
+  BUNDLE=encrypted back_up
+  ctl snapshot save "${WORK}/site/bare.db"
+  stop_control_plane
+  cat "${WORK}"/remote/acme/*.age | gzip >"${bad}"
+  expect 3 'checks passed' "${dry_run[@]}" --identity <(cat "${WORK}/key")
+  expect 64 'is empty' "${dry_run[@]}" --identity -
+  xz <"$(newest)" >"${bad}"
+  expect 3 'checks passed' "${dry_run[@]}"
+  truncate -s -20 "${bad}"
+  refuses 78 'truncated or damaged' "${bad}"
+  gzip <"${WORK}/site/bare.db" >"${bad}"
+  refuses 78 'is not a backup archive, even after gzip' "${bad}"
+  gzip <"$(newest)" | age --encrypt --armor --identity "${WORK}/key" >"${bad}"
+  restores "${bad}" --identity <(cat "${WORK}/key")
+}
+
+@test "a large snapshot is verified while it is extracted, before anything is stopped" {
+  head -c 1400000 /dev/urandom | base64 -w 0 >"${WORK}/site/value"
+  for key in {1..10}; do ctl put --max-request-bytes 10485760 "/big/${key}" <"${WORK}/site/value"; done
+  back_up
+  stop_control_plane
+  corrupt "$(newest)" 'known value'
+  gzip -1 <"$(newest)" >"${bad}"
+  for file in "$(newest)" "${bad}"; do
+    expect 78 'the snapshot checksum does not match' 01-prepare-on-host-1.sh --apply --fenced host-2,host-3 --from "${file}"
+    assert_output --partial 'Take the verified snapshot'
+    assert_equal "$(find "${DATA}"/plan-recovery/*-* -type f)" ''
+  done
+}
+
+@test "with a damaged log, the intact database file is offered before an older backup" {
+  local log=("${DATA}"/etcd/member/wal/*.wal)
+  back_up
+  ctl put /databases/db2 'created after the backup'
+  ctl put /later 1
+  ctl defrag # commits it
+  stop_control_plane
+  corrupt "${log}" 'created after the backup'
+  expect 78 'Database file: revision 6, intact' 01-prepare-on-host-1.sh --apply --fenced host-2,host-3
+  eval "restores ${lines[-1]#*--from }"
+  assert_equal "$(ctl get --print-value-only /databases/db2)" 'created after the backup'
+}
+
 @test "a missing or wrong key, and a truncated or damaged encrypted archive" {
   ctl put /big < <(head -c 500000 /dev/zero)
   BUNDLE=encrypted back_up
@@ -103,7 +148,7 @@ repack() (
   stop_control_plane
   rm -r "${DATA}/etcd/member/wal"
   expect 78 'no write-ahead log' 01-prepare-on-host-1.sh
-  assert_output --regexp 'revision 5, .*manual.db.*revision 4, .*-1.tar.*revision unknown, .*empty.db'
+  assert_output --regexp 'Database file: .*revision 5, .*manual.db.*revision 4, .*-1.tar.*revision unknown, .*empty.db'
   cp "${BACKUPS}/manual.db" "${bad}"
   corrupt "${bad}" 'known value'
   refuses 78 'its checksum does not match' "${bad}"

@@ -18,7 +18,8 @@ load case
 @test "what a killed backup leaves is removed, even if it has filled the disk" {
   mount_at "${BACKUPS}" -t tmpfs -o size=50m disk
   back_up
-  wrap tar 'real "$@"; cat /dev/zero >>plan-recovery/snapshots/.partial/archive.tar; kill -KILL "${PPID}"'
+  wrap tar '[[ "$*" == --create*archive.tar* ]] || exec /bin/tar "$@"
+    real "$@"; cat /dev/zero >>plan-recovery/snapshots/.partial/archive.tar; kill -KILL "${PPID}"'
   back_up 137 'Save and verify'
   assert_equal "$(kept)" '.partial 1'
   rm "${WORK}/tools/tar"
@@ -49,4 +50,20 @@ load case
   mkdir "${WORK}/remote/disk"
   rehearse
   assert_equal "$(kept)" 1
+}
+
+@test "a share that hangs stops a backup, but not phase 1" {
+  local share
+  # A recovery could start during a backup.
+  wrap etcdctl 'if [[ "$*" == *"snapshot save"* ]]; then flock --nonblock . true || exit; fi; real "$@"'
+  back_up
+  rm "${WORK}/tools/etcdctl" && ln -s "${ETCD_TOOLS}/etcdctl" "${WORK}/tools/"
+  # A FUSE mount that nobody serves blocks like an NFS mount whose server is off.
+  exec {share}<>/dev/fuse
+  mount_at "${BACKUPS}" -i -t fuse -o "fd=${share},rootmode=40000,user_id=0,group_id=0" share
+  back_up 75 'snapshots does not respond'
+  stop_control_plane
+  expect 75 'does not respond' 01-prepare-on-host-1.sh --from "${BACKUPS}/any.tar"
+  expect 0 "the backups in ${BACKUPS} are left out" 01-prepare-on-host-1.sh --apply --fenced host-2,host-3
+  exec {share}>&-
 }

@@ -13,9 +13,13 @@ setup_suite() {
   export RECIPIENTS
 
   compile_bundle local '.before = {keep: 2, files: ["\($work)/site/app.env"]} | .swarm.stackFile = "\($work)/site/stack.yaml"'
-  compile_bundle encrypted '.before = {rsync: "\($work)/remote/acme", recipients: (env.RECIPIENTS | split("\n"))}'
+  local encrypted='.before = {rsync: "backup@backup.example.com:\($work)/remote/acme", recipients: (env.RECIPIENTS / "\n")}'
+  local stacked="${encrypted}"' | .swarm.stackFile = "\($work)/site/stack.yaml"'
+  compile_bundle encrypted "${encrypted}"
+  compile_bundle stacked "${stacked}"
+  compile_bundle mounted "${stacked}"' | .before.rsync = "\($work)/share/acme"'
   compile_bundle proxied '.cluster = "other"
-    | .before = {rsync: "\($work)/remote/acme/", rclone: "store:acme", proxy: "http://127.0.0.1:3128"}'
+    | .before = {rsync: "backup.example.com:\($work)/remote/acme/", rclone: "store:acme", proxy: "http://127.0.0.1:3128"}'
   compile_bundle systemd 'del(.swarm) | .orchestrator = "systemd" | .systemd.configFile = "\($work)/site/config.json"'
   create_host
   stop_control_plane

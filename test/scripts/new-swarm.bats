@@ -42,3 +42,25 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
   world_before "${enter}"
   allowed "${enter}" --swarm-token-file root/manager-token
 }
+
+@test "a missing image is pulled before the Swarm is created, or else refused" {
+  build_world total-loss
+  sed -i '/^  node-1:/a\    image: control-plane:v0.10.0' "${stack_file}"
+  set_state host/node-1/no-image yes
+  refused 69 'the image control-plane:v0.10.0 is not on this machine' "${create}"
+  set_state registry yes
+  options_for "${create}"
+  applied "${create}" "${OPTIONS_FOR[@]}"
+  assert_order 'docker pull control-plane:v0.10.0' 'swarm init'
+}
+
+@test "an external secret is refused until the operator has created it" {
+  build_world total-loss
+  sed -i '/^  node-1:/a\    secrets: [key]' "${stack_file}"
+  echo 'secrets: {key: {external: true}}' >>"${stack_file}"
+  refused 78 'uses the external secret key' "${create}"
+  in_world create_swarm node-1
+  mkdir -p "${WORLD}/state/secret/key"
+  options_for "${create}"
+  allowed "${create}" "${OPTIONS_FOR[@]}"
+}

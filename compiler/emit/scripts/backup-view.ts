@@ -7,12 +7,18 @@ export function backupView({ cluster: { before, api } }: Plan) {
   const backupHour = hourly ? '*' : formatHour(before.hour);
   const rehearsalHour = formatHour(before.hour + 1);
   const apiFiles = api.scheme === 'https' ? [api.caCert, api.clientCert, api.clientKey] : [];
+  const rsync = toDirectory(before.rsync);
+  const rclone = toDirectory(before.rclone);
   return {
     backup: {
       period: hourly ? 'hour' : 'day',
       offHost: [before.rsync, before.rclone].filter((target) => target !== null).join(' and '),
-      rsync: before.rsync === null ? '' : toRsyncDirectory(before.rsync),
-      rclone: before.rclone ?? '',
+      rsync,
+      rclone,
+      targets: [
+        { program: 'rsync', target: rsync },
+        { program: 'rclone', target: rclone },
+      ].filter(({ target }) => target !== ''),
       proxy: before.proxy ?? '',
       files: [...new Set([...apiFiles, ...before.files])],
       calendar: { snapshot: `*-*-* ${backupHour}:00`, rehearse: `Sun *-*-* ${rehearsalHour}:30` },
@@ -26,6 +32,7 @@ function formatHour(hour: number): string {
 }
 
 /** Without a trailing slash, rsync treats a new target as a file and overwrites it on every run. */
-function toRsyncDirectory(target: string): string {
+function toDirectory(target: string | null): string {
+  if (target === null) return '';
   return /[/:]$/u.test(target) ? target : `${target}/`;
 }

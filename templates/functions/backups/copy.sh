@@ -27,19 +27,13 @@ copy_off_host() {
   local rsync_target="$1" rclone_target="$2" proxy="$3"
   local file="${ENCRYPTED_FILE:-${BACKUP_FILE}}" encrypted="${ENCRYPTED_FILE:+yes}" now
   local -a failed=()
-  # A slow link must not keep a recovery waiting. From here on, the staging directory may be another run's.
-  STAGING_DIR=''
-  flock --unlock "${LOCK_FD}"
-
   if [[ -n "${rsync_target}" ]]; then
     # Change: rsync ... <backup> ${rsync_target}
-    try_transfer rsync --perms --times --timeout 600 --rsh 'ssh -oBatchMode=yes' -- "${file}" "${rsync_target}" \
-      || failed+=("${rsync_target}")
+    try_copy rsync "${file}" "${rsync_target}" "${proxy}" || failed+=("${rsync_target}")
   fi
   if [[ -n "${rclone_target}" ]]; then
     # Change: rclone copy <backup> ${rclone_target}
-    HOME=/root http_proxy="${proxy}" https_proxy="${proxy}" try_transfer rclone copy -- "${file}" "${rclone_target}" \
-      || failed+=("${rclone_target}")
+    try_copy rclone "${file}" "${rclone_target}" "${proxy}" || failed+=("${rclone_target}")
   fi
   if ((${#failed[@]} > 0)); then
     die 1 "the backup is saved on this host, but could not be copied to ${failed[*]}" \
@@ -50,13 +44,55 @@ copy_off_host() {
     | run write_file plan-recovery/off-host-copy
 }
 
+try_copy() {
+  local program="$1" file="$2" target="$3" proxy="$4"
+  local problem
+  problem=$(get_target_problem "${program}" "${target}" "${proxy}")
+  if [[ -n "${problem}" ]]; then
+    info "${target} is not an off-host target: ${problem}. Mount the share, or name a remote target as HOST:PATH"
+    run rm -f -- plan-recovery/off-host-copy # earlier releases counted such copies
+    return 1
+  fi
+  try_transfer "$@"
+}
+
+# Copies a file into a directory with rsync or rclone. Either of them may be remote.
 try_transfer() {
-  local program="$1"
+  local program="$1" file="$2" directory="$3" proxy="$4"
   local status=0 output
-  run with_timeout "${DEADLINE_TRANSFER}" "$@" || status="$?"
+  if [[ "${program}" == 'rsync' ]]; then
+    run with_timeout "${DEADLINE_TRANSFER}" rsync --perms --times --timeout 600 --rsh 'ssh -oBatchMode=yes' \
+      -- "${file}" "${directory}" || status="$?"
+  else
+    run call_rclone "${DEADLINE_TRANSFER}" "${proxy}" copy -- "${file}" "${directory}" || status="$?"
+  fi
   if ((status != 0)); then
     output=$(tail -n 5 -- "${SCRATCH}/output")
     info "${program} exited with status ${status}: ${output:-timed out}"
     return 1
+  fi
+}
+
+# Fetches the copy of BACKUP_FILE from a target, and compares it with what was sent. The suffix is .age, or empty.
+verify_off_host_copy() {
+  local program="$1" target="$2" proxy="$3" suffix="$4"
+  local name="${BACKUP_FILE##*/}${suffix}" sent="${BACKUP_FILE}" fetched="${RUN_DIR}/copy"
+  if [[ -n "${suffix}" ]]; then sent="${BACKUP_FILE%/*}/encrypted/${name}"; fi
+  remove_rehearsal_data
+  run mkdir -p -- "${fetched}"
+  # Change: ${program} ... ${target}<backup> ${RUN_DIR}/copy/
+  if ! try_transfer "${program}" "${target}${name}" "${fetched}/" "${proxy}" || [[ ! -e "${fetched}/${name}" ]]; then
+    fail_rehearsal "has no copy that can be read back from ${target}"
+  elif ! cmp -s -- "${sent}" "${fetched}/${name}"; then
+    fail_rehearsal "differs from its copy in ${target}"
+  fi
+}
+
+# Hosts hold no private key, so only an operator can show that it still exists.
+verify_identity() {
+  local encrypted="${BACKUP_FILE%/*}/encrypted/${BACKUP_FILE##*/}.age"
+  if ! decode_backup 'age' <"${encrypted}" 2>/dev/null | cmp -s -- - "${BACKUP_FILE}"; then
+    die 78 "the key in ${OPTIONS[--identity]} does not decrypt ${encrypted}" \
+      'find the key that matches before.recipients, or put the public key of this one there and compile again'
   fi
 }

@@ -33,7 +33,27 @@ require_backup_space() {
 
 # What an interrupted backup has left may be all that fills the disk, so create_backup checks after removing it.
 require_room_for_backup() {
+  require_backup_disk
   if [[ ! -d plan-recovery/snapshots/.partial ]]; then require_backup_space; fi
+}
+
+require_backup_disk() {
+  require_responding "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
+}
+
+# Keeps other backups and rehearsals out. On a host's very first backup, there is nothing to lock yet.
+lock_backups() {
+  if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi
+  exec {BACKUP_LOCK_FD}<plan-recovery
+  if ! flock --nonblock "${BACKUP_LOCK_FD}"; then
+    die 75 'another backup or rehearsal is running on this machine' 'wait for it, then run this script again'
+  fi
+}
+
+# A share or a transfer can hang at any moment, and must not keep a recovery waiting.
+admit_recovery() {
+  lock_backups
+  flock --unlock "${LOCK_FD}"
 }
 
 remove_partial_backup() {
@@ -43,7 +63,8 @@ remove_partial_backup() {
 # Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
 # does not: an incomplete backup is better than none.
 create_backup() {
-  local trailer_check flushing
+  local trailer_check
+  admit_recovery
   STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
   EXIT_HOOKS+=(remove_partial_backup)
   remove_partial_backup
@@ -58,13 +79,10 @@ create_backup() {
   has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
   trailer_check="$!"
   write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
-  run_tar --create "${SCRATCH}/contents"
-  sync -- "${STAGING_DIR}/archive.tar" &
-  flushing="$!"
-  run_tar --compare "${SCRATCH}/contents" || reject_new_backup 'the archive differs from the files that were put in it'
   wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
-  run rm -- "${STAGING_DIR}/snapshot.db"
-  wait "${flushing}" || reject_new_backup 'it could not be flushed to disk'
+  pack_archive "${SCRATCH}/contents"
+  run rm -f -- "${STAGING_DIR}/snapshot.db"
+  run sync -- "${STAGING_DIR}/archive.tar" || reject_new_backup 'it could not be flushed to disk'
 
   BACKUP_FILE=$(get_next_archive_path)
   run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
@@ -92,11 +110,23 @@ collect_configuration() {
   run cp -RLp -- certificates generated.config.json "${directory}/"
   collect_files "${directory}" "${@:2}"
   collect_service_files "${directory}"
+  describe_control_plane >"${directory}/running.json"
   size=$(du -sk -- "${directory}" | cut -f 1)
   if ((size > 8192)); then # see read_archive_head
     die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
       'remove the large files from before.files or certificates/'
   fi
+}
+
+# Prints what is really running, which the inventory and the stack file only claim to describe.
+describe_control_plane() {
+  local version tls_files service etcd_version
+  version=$(get_api_version "${API_URL}")
+  tls_files=$(list_tls_files 2>/dev/null) || tls_files=''
+  service=$(describe_service)
+  etcd_version=$(get_tool_version etcdutl version)
+  jq --arg version "${version}" --arg tls_files "${tls_files}" --arg etcd "${etcd_version}" \
+    '{$version, tlsFiles: ($tls_files / "\n")} + . | .tools += {$etcd}' <<<"${service}"
 }
 
 collect_files() {
@@ -105,6 +135,7 @@ collect_files() {
   for path in "${@:2}"; do
     if [[ "${path}" == /* && -f "${path}" ]]; then
       target=$(realpath --no-symlinks -- "${path}")
+      if [[ -e "${directory}/files${target}" ]]; then continue; fi
       run install -D -m 600 -- "${path}" "${directory}/files${target}"
     elif [[ -n "${path}" ]]; then
       note_missing "${path}"
@@ -144,19 +175,6 @@ write_manifest() {
     '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
       + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
     <<<"${checksums}" >"${directory}/manifest.json"
-  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
-}
-
-# Creates the staged archive from a directory and the staged snapshot, or compares it with them.
-run_tar() {
-  local operation="$1" directory="$2"
-  local listing
-  local -a names
-  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
-  mapfile -t names <<<"${listing}"
-  # The ustar format cannot hold a file of 8 GiB.
-  run tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${STAGING_DIR}/archive.tar" \
-    -C "${directory}" manifest.json manifest.sha256 "${names[@]}" -C "${STAGING_DIR}" snapshot.db
 }
 
 get_next_archive_path() {

@@ -2,9 +2,11 @@
 
 # From here on, any failure is recorded. Otherwise watch.sh would keep reporting the last success.
 begin_rehearsal() {
-  RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_REVISION=0 RESTORE_SECONDS=0
-  BACKUP_FILE=$(list_archives | sed -n 1p)
+  lock_backups
+  RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_FILE='' BACKUP_REVISION=0 RESTORE_SECONDS=0
   if ! is_dry_run; then EXIT_HOOKS+=(end_rehearsal); fi
+  require_backup_disk
+  BACKUP_FILE=$(list_archives | sed -n 1p)
 }
 
 # After a failure, the log of the temporary etcd stays.
@@ -50,13 +52,15 @@ load_live_keys() {
   done
 }
 
-# Runs phase 1's checks on the archive. From here on, etcd and etcdctl use only the archive's credentials.
+# Runs phase 1's checks as on a new machine that has only the archive. From here on, etcd and etcdctl use only
+# the archive's credentials.
 verify_rehearsed_backup() {
   local missing voter
+  admit_recovery
   run renice -n 10 -p "$$" || true
   run ionice -c 3 -p "$$" || true
   LIVE_REVISION=$(get_current_revision)
-  SOURCE='backup' CREDENTIALS_DIR=''
+  SOURCE='backup' CREDENTIALS_DIR='' NEW_MACHINE='yes'
   load_backup
   if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
   for voter in ${BACKUP_VOTERS}; do
@@ -66,7 +70,7 @@ verify_rehearsed_backup() {
   require_complete_backup "${missing}"
   require_service_in_backup "${CREDENTIALS_DIR}"
   require_recoverable_host "${CREDENTIALS_DIR}"
-  require_free_space "${BACKUP_FILE}" 2
+  require_room_to_restore
 }
 
 # The arguments are further options for etcdutl.
@@ -75,9 +79,12 @@ restore_rehearsed_backup() {
   started=$(get_uptime)
   remove_rehearsal_data
   run mkdir -p -- "${RUN_DIR}"
-  run extract_snapshot "${BACKUP_FILE}" "${RUN_DIR}/snapshot.db"
+  run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${RUN_DIR}/snapshot.db"
   # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db --data-dir ${RUN_DIR}/copy ...
   restore_snapshot "${RUN_DIR}/snapshot.db" "${RUN_DIR}/copy" "$@"
+  if ! flock --timeout 10 "${LOCK_FD}"; then # it would need the same ports
+    die 75 'a recovery script is running on this machine' 'wait for it, then run this script again'
+  fi
   # Change: etcd --data-dir ${RUN_DIR}/copy ... --force-new-cluster ... (on loopback only)
   if ! start_temporary_etcd "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; then
     failure=$(get_etcd_failure)
@@ -104,7 +111,7 @@ compare_with_cluster() {
 # A backup that is a whole revision bump behind was taken before the last recovery.
 finish_rehearsal() {
   local token_window="$1" revision_bump="$2"
-  local created now elapsed loss writes=$((LIVE_REVISION - BACKUP_REVISION))
+  local created now elapsed loss needs writes=$((LIVE_REVISION - BACKUP_REVISION))
   stop_temporary_etcd
   run rm -rf -- "${RUN_DIR:?}"
   created=$(jq -r .created "${CREDENTIALS_DIR}/manifest.json")
@@ -118,4 +125,6 @@ finish_rehearsal() {
   fi
   REHEARSAL_RESULT='passed' RESTORE_SECONDS=$((RESTORE_SECONDS + token_window))
   info "This cluster could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
+  needs=$(get_recorded '[.image, (.tools | to_entries[] | select(.value != "") | "\(.key) \(.value)")] - [null] | join(", ")')
+  if [[ -n "${needs}" ]]; then info "Besides the bundle and the archive, a new machine needs: ${needs}"; fi
 }

@@ -20,6 +20,20 @@ prune_backups() {
   run rm -f -- "${directory}"2???????T??????Z.db.part # an earlier release was interrupted
 }
 
+is_log_large() {
+  local size
+  size=$(stat -c %s -- plan-recovery/log 2>/dev/null) && ((size > 4 * 1024 * 1024))
+}
+
+# Hourly backups add 30 MB a year. The lines of recoveries all stay in the log, and log.1 keeps what it held before.
+trim_log() {
+  local lines
+  lines=$(wc -l <"${LOG_FILE}")
+  run cp -- "${LOG_FILE}" "${LOG_FILE}.1"
+  awk -v recent="$((lines - 1000))" 'NR > recent || $3 !~ /^(snapshot|rehearse)-on-/' "${LOG_FILE}.1" \
+    | run write_file "${LOG_FILE}"
+}
+
 get_newest_complete_archive() {
   local files file
   files=$(list_archives)

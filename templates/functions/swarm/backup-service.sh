@@ -49,19 +49,67 @@ map_container_paths() {
     | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
 }
 
-# Prints the files on this host that the Control Plane's container needs in order to start.
-list_service_files() {
-  local id container mounts config
+# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
+inspect_own_container() {
+  local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  container=$(docker_once inspect "${id}") || return
-  mounts=$(jq -c '.[0].Mounts // []' <<<"${container}")
-  config=$(jq -r '.[0].Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' \
-    <<<"${container}" | map_container_paths "${mounts}")
-  printf '%s\n' "${config}"
+  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
+}
+
+# Prints where the API's TLS files are on this host.
+list_tls_files() {
+  local container mounts config
+  container=$(inspect_own_container) || return
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  config=$(get_config_path "${container}")
   {
-    jq -r '.[0].Config.Env[]?' <<<"${container}" | filter_tls_variables
+    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
     if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
   } | map_container_paths "${mounts}"
+}
+
+# Prints the paths on this host that the container mounts, or that its variables name.
+list_container_paths() {
+  local container="$1"
+  local mounts
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  jq -r '.[] | select(.Type != "volume").Source' <<<"${mounts}"
+  jq -r '.Config.Env[]? | capture("^[^=]+=(?<path>/.*)").path' <<<"${container}" | map_container_paths "${mounts}"
+}
+
+# Prints the files on this host that the Control Plane's container needs in order to start. A large file is a program
+# rather than configuration.
+list_service_files() {
+  local container paths path
+  container=$(inspect_own_container) || return
+  get_config_path "${container}"
+  paths=$(list_container_paths "${container}")
+  while IFS= read -r path; do
+    if is_responding "${path}"; then find -L "${path}" -maxdepth 0 -type f -size -1025k || true; fi
+  done <<<"${paths}"
+  list_tls_files
+}
+
+# Prints the image, the variables and the mounted directories of the Control Plane's container, as JSON.
+describe_service() {
+  local container paths path docker_version
+  local -a directories=()
+  container=$(inspect_own_container 2>/dev/null) || container='{}'
+  docker_version=$(docker_once info --format '{{json .}}' 2>/dev/null | jq -r '.ServerVersion // ""') || true
+  paths=$(jq -r '.Mounts[]? | select(.Type != "volume" and .Destination != "/plan-recovery").Source' <<<"${container}")
+  while IFS= read -r path; do
+    if ! is_responding "${path}" || [[ -d "${path}" ]]; then directories+=("${path}"); fi
+  done <<<"${paths}"
+  jq --arg docker "${docker_version}" \
+    '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}}' \
+    --args "${directories[@]}" <<<"${container}"
+}
+
+# Prints the version that this host's service runs, or nothing if it has no container.
+get_installed_version() {
+  local image
+  image=$(get_latest_container | jq -r '.Config.Image // empty')
+  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
 }
 
 collect_service_files() {
@@ -74,6 +122,21 @@ collect_service_files() {
   mapfile -t paths <<<"${listing}"
   collect_files "${directory}" "${paths[@]}"
   collect_stack_file "${directory}/stack.yaml"
+  if [[ -s "${directory}/stack.yaml" ]]; then collect_stack_dependencies "${directory}"; fi
+}
+
+collect_stack_dependencies() {
+  local directory="$1"
+  local stack listing
+  local -a paths
+  stack=$(read_stack_file "${directory}/stack.yaml")
+  listing=$(list_stack_files "${stack}")
+  mapfile -t paths <<<"${listing}"
+  collect_files "${directory}" "${paths[@]}"
+  listing=$(list_external_objects "${stack}" | paste -sd ,)
+  if [[ -n "${listing}" ]]; then
+    note_missing "${listing//,/, } (external, so stored only in the Swarm: define it in the stack file)"
+  fi
 }
 
 # Takes the inventory's stack file, or else exports the running services. A worker can only use a file.
@@ -103,6 +166,7 @@ require_service_in_backup() {
     die 78 "${BACKUP_FILE} has no stack file, which a new Swarm would need" \
       "copy yours to ${expected}, run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
   fi
+  require_deployable_stack "${directory}/stack.yaml"
 }
 
 # A worker revives nothing: it would create a new Swarm from the stack file.
@@ -113,4 +177,22 @@ require_revivable_swarm() {
   if [[ "${role}" == 'active:false' ]]; then return; fi
   require_swarm_manager
   require_no_autolock
+}
+
+# Prints the Swarm's row of list_exposure, given the API's host entries. A manager that is no host keeps its address.
+assess_orchestrator_losses() {
+  local down="$1" hosts="$2"
+  local managers
+  managers=$(jq -c --argjson hosts "${hosts}" '[.Swarm.RemoteManagers[]? as $manager
+    | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${DOCKER_INFO}")
+  if [[ "${managers}" != '[]' ]]; then describe_quorum Swarm | assess_losses "${down}" "${managers}"; fi
+}
+
+# Prints what pgBackRest says about a repository of an instance on this host, as JSON.
+get_repository_info() {
+  local instance="$1" number="$2"
+  local container
+  container=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  docker_once exec "${container%%$'\n'*}" pgbackrest info --config /opt/pgedge/configs/pgbackrest.backup.conf \
+    --stanza db --repo "${number}" --output json
 }

@@ -5,26 +5,26 @@ require_stack_source() {
   find_stack_source "${file}"
   if [[ ! -s "${STACK_SOURCE}" ]]; then
     die 78 "${reason}, and there is no stack file to deploy" "copy it to ${file}, then run this script again"
-  elif grep -qE '^[^#]*[^$#][$](\{\w+\}|[A-Za-z_])' -- "${STACK_SOURCE}"; then
-    die 78 'the stack file uses environment variables, which this script does not inherit' \
-      "save it with their values as ${file}, then run this script again"
   fi
+  require_deployable_stack "${STACK_SOURCE}"
 }
 
-# Sets STACK_SOURCE to the stack file on this machine, or else the one in the restored or the latest backup.
+# Sets STACK_SOURCE to the stack file on this machine, or else the one in the restored backup, or else the one in the
+# latest archive that has any.
 find_stack_source() {
   local file="$1"
-  local backups latest
+  local backups backup
   for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
     if [[ -s "${STACK_SOURCE}" ]]; then return; fi
   done
-  backups=$(list_backups)
-  IFS=$'\t' read -r _ _ latest <<<"${backups}"
-  if [[ "${latest}" == *.tar ]]; then
-    mkdir -- "${SCRATCH}/latest"
-    open_backup "${latest}" "${SCRATCH}/latest"
-    STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
-  fi
+  backups=$(list_backup_files)
+  while IFS= read -r backup; do
+    if [[ "${backup}" == *.tar ]] && tar -xOf "${backup}" --occurrence stack.yaml >/dev/null 2>&1; then
+      open_backup "${backup}" "${SCRATCH}/latest"
+      STACK_SOURCE="${SCRATCH}/latest/stack.yaml" ARCHIVE_DIR="${ARCHIVE_DIR:-${SCRATCH}/latest}"
+      return
+    fi
+  done <<<"${backups}"
 }
 
 get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
@@ -34,6 +34,10 @@ get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.
 create_swarm() {
   local node_state address node stack_file
   stack_file=$(get_stack_file)
+  # When: the image is not on this machine
+  # Change: docker pull <image>
+  if [[ -n "${IMAGE_TO_PULL:-}" ]]; then run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${IMAGE_TO_PULL}"; fi
+  install_archived_files
   # When: the stack file is missing
   # Change: write ${STACK_FILE} (from the backup)
   if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
@@ -57,15 +61,21 @@ create_swarm() {
   run rm -- "${RUN_DIR}/deploying"
 }
 
-# Docker 20.10 needs a version line, and there may be no registry. Relative paths start at the file's directory.
+# There may be no registry. Relative paths start at the file's directory.
 deploy_stack() (
   local file="$1"
   local text
-  text=$(<"${file}")
-  if ! grep -qE '^(version| *\{? *"version") *:' <<<"${text}"; then text+=$'\nversion: "3.8"'; fi
+  text=$(add_stack_version "${file}")
   cd -- "${file%/*}/"
   with_timeout "${DEADLINE_SWARM}" 'docker' stack deploy --resolve-image never --compose-file - "${STACK}" <<<"${text}"
 )
+
+# Prints a stack file with the version line that Docker 20.10 needs.
+add_stack_version() {
+  local file="$1"
+  cat -- "${file}"
+  if ! grep -qE '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
+}
 
 # Prints NAME NODE_ID for each service of the stack that is pinned to a node.
 get_pins() {

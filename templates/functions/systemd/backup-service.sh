@@ -1,17 +1,55 @@
 # What a backup needs in order to recreate the Control Plane's service on a new machine.
 
-# Prints the configuration file, the unit's drop-ins, and the TLS files that they name. The drop-ins of this tool are
-# left out, because they refer to scripts that a new machine does not have.
-list_service_files() {
+# Prints the unit's drop-ins. Those of this tool are left out, because they refer to scripts that a new machine does
+# not have.
+list_drop_ins() {
   local drop_in
-  printf '%s\n' "${CONFIG_FILE}"
   for drop_in in "/etc/systemd/system/${SERVICE%.service}.service.d/"*.conf; do
-    if [[ -f "${drop_in}" && "${drop_in##*/}" != *plan-* ]]; then
-      printf '%s\n' "${drop_in}"
-      sed -n 's/^Environment=//p' -- "${drop_in}" | xargs -r printf '%s\n' | filter_tls_variables
-    fi
+    if [[ -f "${drop_in}" && "${drop_in##*/}" != *plan-* ]]; then printf '%s\n' "${drop_in}"; fi
   done
+}
+
+# Prints the values of a setting in the drop-ins.
+get_drop_in_setting() {
+  local name="$1"
+  local drop_in
+  list_drop_ins | while IFS= read -r drop_in; do sed -n "s/^${name}=//p" -- "${drop_in}"; done
+}
+
+# A leading "-" makes a file optional.
+list_environment_files() {
+  local path
+  get_drop_in_setting EnvironmentFile | while IFS= read -r path; do
+    if [[ "${path}" == /* || -f "${path#-}" ]]; then printf '%s\n' "${path#-}"; fi
+  done
+}
+
+list_tls_files() {
+  local path
+  get_drop_in_setting Environment | xargs -r printf '%s\n' | filter_tls_variables
+  list_environment_files | while IFS= read -r path; do tr -d "\"'" <"${path}" | filter_tls_variables; done
   list_configured_files "${CONFIG_FILE}"
+}
+
+list_service_files() {
+  printf '%s\n' "${CONFIG_FILE}"
+  list_drop_ins
+  list_environment_files
+  list_tls_files
+}
+
+# Prints the pgEdge packages, which a new machine needs too, as JSON.
+describe_service() {
+  local packages
+  packages=$(get_installed_packages 2>/dev/null) || packages=''
+  jq -Rn '{directories: [], tools: [inputs / " " | select(.[0] // "" | startswith("pgedge-")) | {(.[0]): .[1]}] | add}' \
+    <<<"${packages}"
+}
+
+get_installed_version() {
+  local version
+  version=$(get_installed_packages | sed -n 's/^pgedge-control-plane \([0-9]*:\)\?//p')
+  echo "${version:-unknown}"
 }
 
 collect_service_files() {
@@ -26,4 +64,19 @@ collect_service_files() {
 require_service_in_backup() {
   local directory="$1"
   if [[ ! -s "${directory}/files${CONFIG_FILE}" ]]; then fail_rehearsal "does not contain ${CONFIG_FILE}"; fi
+}
+
+# systemd has no quorum of its own.
+assess_orchestrator_losses() { :; }
+
+# Prints what pgBackRest says about a repository of an instance on this host, as JSON. Its configuration is next to
+# Patroni's, and only their owner is sure to have access to the repository.
+get_repository_info() {
+  local instance="$1" number="$2"
+  local config owner
+  config=$(sed -nE 's/^ExecStart=[^ ]+ //p' -- "/etc/systemd/system/patroni-${instance}.service") || return
+  config="${config%/*}/pgbackrest.backup.conf"
+  owner=$(stat -c %U -- "${config}") || return
+  with_timeout 30 runuser -u "${owner}" -- pgbackrest info --config "${config}" --stanza db --repo "${number}" \
+    --output json
 }

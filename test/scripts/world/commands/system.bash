@@ -43,6 +43,9 @@ fake_rsync() {
 }
 
 fake_dpkg_query() {
+  local version
+  take version "host/${WORLD_HOST}/package"
+  if [[ -n "${version}" ]]; then printf 'installed pgedge-control-plane %s\n' "${version}"; fi
   if ! is "host/${WORLD_HOST}/postgres" missing; then
     printf 'installed pgedge-%s 1.0-1\n' patroni pgbackrest postgresql-17 postgresql-17-spock50
   fi

@@ -1,0 +1,64 @@
+# Whether a place is off this host. A mistyped target, or a share that is not mounted, is a directory on its own disk.
+
+# Prints the server of the network file system that holds a path, or fails if the path is on a local disk.
+get_file_server() {
+  local path="$1"
+  local directory mount type source
+  directory=$(realpath --canonicalize-missing -- "${path}")
+  directory=$(get_existing_parent "${directory}")
+  mount=$(findmnt --noheadings --raw --output FSTYPE,SOURCE --target "${directory}" | tail -n 1) || return
+  read -r type source <<<"${mount}"
+  if [[ ! "${type}" =~ ^(nfs4?|cifs|smb3|ceph|glusterfs|lustre|gpfs|beegfs|afs|9p|virtiofs|fuse|fuse\..+)$ ]]; then
+    return 1
+  fi
+  get_address_in "${source}"
+}
+
+# Prints the host in a URL, in [USER@]HOST:PATH or in //HOST/SHARE.
+get_address_in() {
+  local location="$1"
+  location="${location#*//}"
+  location="${location%%/*}"
+  location="${location#*@}"
+  if [[ "${location}" =~ ^\[(.*)\] ]]; then echo "${BASH_REMATCH[1]}"; else echo "${location%%:*}"; fi
+}
+
+# Prints why a target of rsync or rclone is not off this host, or nothing.
+get_target_problem() {
+  local program="$1" target="$2" proxy="$3"
+  local directory='' address=''
+  if [[ ! "${target}" =~ ^[^/]*: ]]; then
+    directory="${target}"
+  elif [[ "${program}" == 'rclone' ]]; then # a remote can be a local directory too
+    directory=$(call_rclone 60 "${proxy}" backend features "${target}" 2>/dev/null \
+      | jq -r 'select(.Features.IsLocal) | .Root') || directory=''
+  elif [[ "${target}" != rsync://* ]]; then # a daemon's port on this host may be a tunnel
+    address=$(get_address_in "${target}")
+  fi
+  if [[ -n "${address}" ]] && has_address "${address}"; then
+    echo "${address} is this host"
+  elif [[ -z "${directory}" ]]; then
+    return
+  elif ! is_responding "${directory}"; then
+    echo "the file system of ${directory} does not respond"
+  elif ! get_file_server "${directory}" >/dev/null; then
+    echo "${directory} is a directory on this host's own disk"
+  fi
+}
+
+require_off_host_target() {
+  local program="$1"
+  local problem
+  require_commands "${program}"
+  problem=$(get_target_problem "$@")
+  if [[ -n "${problem}" ]]; then
+    die 78 "before.${program} is not an off-host target: ${problem}" \
+      'mount the share, or correct the inventory and compile again: a remote target has a colon, as in HOST:PATH'
+  fi
+}
+
+# Calls rclone with root's configuration. The other arguments are rclone's.
+call_rclone() {
+  local seconds="$1" proxy="$2"
+  HOME=/root http_proxy="${proxy}" https_proxy="${proxy}" with_timeout "${seconds}" rclone "${@:3}"
+}

@@ -1,0 +1,59 @@
+# Packing the staged snapshot and the files in a directory into the staged archive.
+
+pack_archive() {
+  local directory="$1"
+  local archive="${STAGING_DIR}/archive.tar"
+  local -a copied=()
+  if ! pack_in_place "${directory}"; then
+    copied=(snapshot.db)
+    run call_tar --create "${archive}" "${directory}" "${copied[@]}"
+  fi
+  if ! run call_tar --compare "${archive}" "${directory}" "${copied[@]}"; then
+    reject_new_backup 'the archive differs from the files that were put in it'
+  fi
+}
+
+# Calls tar on an archive with the manifest in a directory, the files that it lists, and the named staged files.
+call_tar() {
+  local operation="$1" archive="$2" directory="$3"
+  local listing
+  local -a names
+  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
+  mapfile -t names <<<"${listing}"
+  if (($# > 3)); then names+=(-C "${STAGING_DIR}" "${@:4}"); fi
+  # The ustar format cannot hold a file of 8 GiB.
+  tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${archive}" \
+    -C "${directory}" manifest.json manifest.sha256 "${names[@]}"
+}
+
+# Writes all of the archive that precedes the snapshot's data to a file.
+write_archive_head() {
+  local directory="$1" target="$2"
+  local block
+  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
+  # Both calls of tar fail, because the archive is cut off.
+  call_tar --create - "${directory}" snapshot.db | head -c 9M >"${target}" || true
+  block=$(tar --list --block-number --file "${target}" | sed -n 's/^block \([0-9]*\): snapshot\.db$/\1/p') || true
+  [[ -n "${block}" ]] && truncate --size "$(((block + 1) * 512))" -- "${target}"
+} 2>/dev/null
+
+# ext4 and XFS can insert whole blocks at the start of a file, which turns the snapshot into the archive without
+# writing it a second time. Elsewhere this fails, and leaves the snapshot as it is.
+pack_in_place() {
+  local directory="$1"
+  local head="${SCRATCH}/head.tar" snapshot="${STAGING_DIR}/snapshot.db" block=4096 record=81920 length size
+  write_archive_head "${directory}" "${head}" || return
+  length=$(stat -c %s -- "${head}")
+  printf '%*s' "$(((block - length % block) % block))" '' >>"${directory}/manifest.json" # JSON ignores white space
+  write_archive_head "${directory}" "${head}" || return
+  length=$(stat -c %s -- "${head}")
+  run fallocate --insert-range --offset 0 --length "${length}" -- "${snapshot}" || return
+
+  # A tar file ends with at least two blocks of zeros, and on a record boundary.
+  size=$(stat -c %s -- "${snapshot}")
+  if ! run dd "if=${head}" "of=${snapshot}" bs=1M conv=notrunc \
+    || ! run truncate --size "$((((size + 1536) / record + 1) * record))" -- "${snapshot}" \
+    || ! run mv -T -- "${snapshot}" "${STAGING_DIR}/archive.tar"; then
+    reject_new_backup "it could not be written: $(<"${SCRATCH}/output")"
+  fi
+}
