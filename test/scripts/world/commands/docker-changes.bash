@@ -86,14 +86,18 @@ replace_line() {
 
 # A change of the task template replaces the task; a change of the service's labels does not.
 update_service() {
-  local service="${*: -1}" folder="service/${*: -1}" force=no before after
+  local service="${*: -1}" folder="service/${*: -1}" force=no before after forced
   [[ " $* " == *' --detach '* ]] || unsupported "service update can hang without --detach: $*"
   require_object service "${service}"
   before=$(sort -- "${STATE_DIR}/${folder}"/{env,mounts,constraint,delay})
   while (($# > 1)); do
     case "$1" in
       --detach | --no-resolve-image | --quiet) ;;
-      --force) force=yes ;;
+      --force)
+        force=yes
+        take forced "${folder}/task-forced" 0
+        put "${folder}/task-forced" "$((forced + 1))"
+        ;;
       --replicas) scale_service "${service}" "$2" && shift ;;
       --restart-delay) put "${folder}/delay" "${2/%000000000ns/s}" && shift ;;
       --restart-condition | --restart-max-attempts | --update-failure-action) put "${folder}/${1#--}" "$2" && shift ;;

@@ -31,12 +31,13 @@ describe_node() {
 }
 
 describe_service() {
-  local service="$1" host data image scale delay env constraints key value labels='' mounts condition attempts action
+  local service="$1" host data image scale delay env constraints key value labels='' mounts condition attempts action forced
   require_object service "${service}"
   take host "service/${service}/host"
   take data "host/${host}/data"
   take image image
   take scale "service/${service}/scale"
+  take forced "service/${service}/task-forced" 0
   take condition "service/${service}/restart-condition" any
   take attempts "service/${service}/restart-max-attempts" 0
   take action "service/${service}/update-failure-action" pause
@@ -51,11 +52,11 @@ describe_service() {
   while IFS='|' read -r key value; do
     mounts+=",{\"Type\":\"bind\",\"Source\":\"${value}\",\"Target\":\"${key}\"}"
   done <"${STATE_DIR}/service/${service}/mounts"
-  printf -v JSON '{"ID":"%s","Version":{"Index":11},"Spec":{"Name":"%s","Labels":{%s},"TaskTemplate":{
+  printf -v JSON '{"ID":"%s","Version":{"Index":11},"Spec":{"Name":"%s","Labels":{%s},"TaskTemplate":{"ForceUpdate":%s,
     "ContainerSpec":{"Image":"%s","Args":["run"],"Env":[%s],"Mounts":[%s]},"Networks":[{"Target":"host"}],
     "RestartPolicy":{"Condition":"%s","Delay":%s,"MaxAttempts":%s},"Placement":{"Constraints":[%s]}},
     "UpdateConfig":{"FailureAction":"%s"},"Mode":{"Replicated":{"Replicas":%s}}}}' \
-    "${service}"{,} "${labels}" "${image}" "${env}" "${mounts#,}" "${condition}" "${delay}" "${attempts}" \
+    "${service}"{,} "${labels}" "${forced}" "${image}" "${env}" "${mounts#,}" "${condition}" "${delay}" "${attempts}" \
     "${constraints}" "${action}" "${scale}"
 }
 
