@@ -233,6 +233,15 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
       return waitAndRetry(situation);
     },
   ],
+  [
+    /If no manager is left: (docker swarm leave --force)/u,
+    (situation, typed) => {
+      const isManager = ({ id }: { id: string }) =>
+        readHost(id, 'power') === 'on' && readHost(id, 'swarm') === 'manager';
+      if (!situation.operator.scenario.hosts.some(isManager)) typeCommand(situation, typed);
+      return waitAndRetry(situation);
+    },
+  ],
   [/Fix: .*run (?:this script|recover\.sh) again/iu, waitAndRetry],
 ];
 

@@ -96,18 +96,11 @@ compare_survivors() {
   mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
   lost_nodes=$(get_dropped_nodes "${directory}")
 
-  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)) || is_without_spock "${directory}/status.json"; then
+  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
     jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: []}'
   else
     get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" | compare_progress "${lost_nodes}"
   fi >"${directory}/comparison.json"
-}
-
-# Succeeds if a healthy instance reports no Spock, which is optional since Control Plane 1.0.
-is_without_spock() {
-  local database_file="$1"
-  jq -e '[.instances[]?] | any(.postgres.version and (.error // "") == "") and all(.spock.version == null)' \
-    "${database_file}" >/dev/null
 }
 
 # Reports every difference between survivors, and exits unless the operator has accepted all of them.
