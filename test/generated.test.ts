@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { which } from 'zx/core';
+import { findReferences, parseFunctions } from '../compiler/bash/functions.ts';
 import { checkSyntax } from '../compiler/check/bash.ts';
 import { lintScripts } from '../compiler/check/shellcheck.ts';
 import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
 import { isRecoveryScript, stripValues } from '../compiler/emit/parts.ts';
-import { findReferences, parseFunctions } from '../compiler/bash/functions.ts';
 import { examples, stale, writeBundles } from './goldens.ts';
 
 vi.setConfig({ testTimeout: 600_000 });

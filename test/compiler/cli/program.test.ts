@@ -218,7 +218,12 @@ describe('ShellCheck', () => {
     // The program that downloads ShellCheck fails before it starts, so nobody is contacted.
     const offline = join(place, 'offline.cjs');
     writeFileSync(offline, "if (process.argv[1].endsWith('shellcheck.js')) process.exit(1);\n");
-    return { PATH: bin, SHELLCHECKJS_BIN: join(place, 'nowhere/shellcheck'), TMPDIR: place, NODE_OPTIONS: `--require "${offline}"` };
+    return {
+      PATH: bin,
+      SHELLCHECKJS_BIN: join(place, 'nowhere/shellcheck'),
+      TMPDIR: place,
+      NODE_OPTIONS: `--require "${offline}"`,
+    };
   };
 
   test('without it, the compile succeeds and says so in text and JSON', () => {

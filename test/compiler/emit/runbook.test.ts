@@ -69,7 +69,9 @@ test('a systemd bundle explains the start guard and never mentions Docker', () =
   const text = renderRunbook(plan);
   expect(text).toMatch(/network partition.*start guard.*Without the guard/su);
   // The jq programs of triage.sh serve both orchestrators.
-  const monitoring = emitTriage(plan, templates).map((file) => file.text.replace(templates.evidence.trimEnd(), ''));
+  const monitoring = emitTriage(plan, templates).map((file) =>
+    file.text.replace(templates.evidence.trimEnd(), ''),
+  );
   const all = [text, emitChoice([plan], templates), ...monitoring].join('\n');
   expect(all.match(/^.*(?:docker|swarm|container|stack file).*$/gimu)).toBeNull();
 });
