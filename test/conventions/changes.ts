@@ -7,7 +7,7 @@ import type { Change } from '../../compiler/emit/changes/list.ts';
 const readOnlyCommands = new Set(
   `[ : break cd compgen continue declare echo exec exit export false jobs kill local mapfile printf read readonly return set
   shift shopt trap true type umask unset wait
-  awk base64 cat cmp comm cut date df diff dpkg-query du flock getent grep gzip head jq mountpoint od openssl paste realpath
+  awk base64 cat cmp comm cut date df diff dpkg-query du findmnt flock getent grep gzip head jq mountpoint od openssl paste realpath
   sha256sum sleep sort stat tail tr uname wc`.split(/\s+/u),
 );
 
@@ -15,6 +15,7 @@ const readOnlyCommands = new Set(
 const readOnlyUses = [
   /^docker(_once|_retry)? (info|ps|inspect|(node|service|network|volume) (ls|inspect|ps))\b/u,
   /^etcdctl(_timed|_within (\S+|\$\(\(.*\)\)))? (get|member list|alarm list|user (list|get)|endpoint)\b/u,
+  /^docker_once (image inspect|stack config|\$\{kind\} inspect) /u,
   /^pg_waldump /u,
   /^etcdutl snapshot status\b/u,
   /^systemctl (show|cat|is-\w+)\b/u,
@@ -22,7 +23,7 @@ const readOnlyUses = [
   /^(curl|(api|http|etcd_http)_request) ((?!.* (-X|--request|--data\S*|-d|-T) )|.* -X GET )/u,
   /^(sed|find)(?!.* (-i|-delete|-exec (?!sha256sum))\b)/u,
   /^bash -c <\/dev\/tcp\//u,
-  /^tar -xO/u,
+  /^tar (-xO|--version$|--list )/u,
   /^age --decrypt --identity \S+$/u,
   /^rpm --query /u,
   /^xargs -\w (sha256sum|printf) /u,
@@ -39,6 +40,10 @@ const harmless = [
   /^(step|poll_until|start_job|clean_up): \$/u, // the function is judged where it is named
   /^log: > \$\{LOG_FILE/u,
   /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
+  /^get_tool_version: \$@$/u, // prints the version
+  /^decode_backup: \$\{decoder\} -dc$/u, // a decompressor, to standard output
+  /^call_rclone: rclone /u, // lists features; transfers go through run
+  /^get_repository_info: .* pgbackrest info /u,
   /^stream_snapshot: \$\{extract/u, // tar, to standard output
   /^query_instance: (psql|docker_once exec) /u, // a SELECT
   /^read_wal: docker_once run --rm --network none /u, // pg_waldump, on a read-only mount
@@ -46,9 +51,10 @@ const harmless = [
   /^main: mktemp -d \/dev\/shm\//u,
   /^(enter_data_dir|load_backup|open_backup|load_databases?|plan_restoration): mkdir (-p )?-- \$\{directory\}$/u,
   /^(open_archive|unpack_manifest): (tar -xf \S+ -C \$\{directory\} |rm -- \$\{archive_head\}$)/u,
-  /^(open_snapshot|write_manifest|load_databases?|plan_\w+|compare_survivors): > (\$\{directory\}\/|manifest)/u,
+  /^(open_snapshot|write_manifest|read_archive_head|collect_configuration|pack_in_place|load_databases?|plan_\w+|compare_survivors): > (\$\{directory\}\/|manifest)/u,
   /^(edit_removal_record|update_database|take_first_backups): > \$\{directory\}\/\w+\.json$/u,
-  /^(read_archive_head|collect_stack_file): > \$\{target\}$/u,
+  /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
+  /^call_tar: tar /u, // to standard output; its other uses go through run
   /: > \$\{(samples|response|task)_file\}$/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
   /^run_beside_instance: docker(_once|_retry)? service (create|logs|rm) /u,
@@ -61,7 +67,6 @@ const unlogged = [
   /^(run_api_task|create_swarm_object): \w+_request /u, // they log their requests, and need the response
   /^take_first_backup: bash /u, // that script logs for itself
   /^record_database_state: > \S+\.new$/u, // a draft, which `run` renames
-  /^create_backup: sync /u,
 ];
 
 /** Strips `run`, `command` and time limits from a command. */
