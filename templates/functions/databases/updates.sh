@@ -9,7 +9,7 @@ start_job() {
   JOBS+=("${database}")
   (
     SCRATCH="${directory}"
-    trap 'echo "$?" >"${SCRATCH}/status"' EXIT
+    trap 'echo "$?" 2>/dev/null >"${SCRATCH}/status"' EXIT
     "$@"
   ) &
 }
