@@ -46,6 +46,18 @@ load case
   already_done "${clients}"
 }
 
+@test "systemd: a removed host disables its old Patroni units before it joins" {
+  local script unit="${WORLD}/disk/host-2/etc/systemd/system/patroni-app-n2.service"
+  script=$(cd "${GENERATED}" && echo systemd/if-needed/*-join-on-host-2.sh)
+  world_before "${script}"
+  mkdir -p "${unit%/*}" "$(data_path host-2 17/app-n2/data)"
+  echo "ExecStart=/usr/bin/patroni $(get_state host/host-2/data)/17/app-n2/configs/patroni.yaml" >"${unit}"
+  applied "${script}"
+  assert_regex "$(changes)" 'systemctl disable --now patroni-app-n2.service'
+  assert [ ! -e "${unit}" ]
+  assert [ -d "$(data_path host-2 17)"/.before-*/app-n2/data ]
+}
+
 @test "a removed host sets its old database instances aside before it joins" {
   world_before "${join}"
   applied "${join}"

@@ -65,10 +65,7 @@ plan_addition() {
   directory=$(get_database_directory "${database}")
   hosts=$(jq -r --arg candidates "${candidates}" \
     '.hosts | keys | map(select(IN($candidates / "\n" | .[]))) | join(",")' "${directory}/record.json")
-  if [[ -z "${hosts}" ]] && ! jq -e --arg voters "${voters}" '.voters and $voters / "\n" - .voters != []' \
-    "${directory}/record.json" >/dev/null; then
-    return 0
-  fi
+  if [[ -z "${hosts}" ]] && ! has_outdated_etcd_members "${database}" "${voters}"; then return 0; fi
   echo "${hosts}" >"${directory}/added-hosts"
   plan_withdrawal "${database}"
   base_file=$(get_addition_base "${directory}")
@@ -76,6 +73,15 @@ plan_addition() {
     | assign_new_repositories >"${directory}/addition.json"
   require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
   if has_nodes_to_copy "${database}"; then require_source_node "${database}" "${directory}/addition.json"; fi
+}
+
+has_outdated_etcd_members() {
+  local database="$1" voters="$2"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e --arg voters "${voters}" --arg moved "${MOVED_SERVERS}" \
+    '(.voters and $voters / "\n" - .voters != []) or $moved / "\n" - (.moved // []) != []' \
+    "${directory}/record.json" >/dev/null
 }
 
 # Prints the file with the spec that is in force by the time that hosts are added.
@@ -241,8 +247,8 @@ add_database_hosts() {
   # Change: POST ${RECOVERY_API}/v1/databases/<database>?force_update=true
   update_database "${database}" addition force_update=true
   report_reset_services "${database}" "${hosts}"
-  edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" \
-    'del(.update, .hosts[$hosts / "," | .[]]) | .voters = $voters / "\n"'
+  edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVED_SERVERS}" \
+    'del(.update, .hosts[$hosts / "," | .[]]) | .voters = $voters / "\n" | .moved = $moved / "\n"'
 }
 
 # An MCP server keeps its tokens and users on its host's disk, and the API takes new ones only for a new service.

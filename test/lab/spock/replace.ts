@@ -103,6 +103,7 @@ async function followAdvice(
     const next = /Log in to (\S+) .* and run: (.*)\n$/u.exec(output);
     const option = /Fix: .* add (--.*?)(?:, and |$)/mu.exec(output)?.[1];
     if (next !== null) [, host = '', command = ''] = next;
+    else if (output.includes('run this script again to keep waiting')) continue;
     else command += ` ${option ?? assert.fail(`no advice to follow in:\n${output}`)}`;
   }
   return assert.fail(`the advice leads in a circle:\n${transcript}`);
