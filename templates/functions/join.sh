@@ -36,6 +36,7 @@ join_cluster() {
   local api_url="$1"
   local http_status
   wait_for "${DEADLINE_API}" "the API at ${api_url}" uninitialized probe_api "${api_url}"
+  require_joinable_version "${api_url}"
   if ! api_get /v1/cluster/join-token >"${SCRATCH}/join-token"; then
     die 75 "${RECOVERY_API} returned no join token" 'run this script again in a minute'
   fi
