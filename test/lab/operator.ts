@@ -203,10 +203,10 @@ export async function runScript(
   const script = scriptAt(operator.bundle, path);
   const host = hostOf(operator.cluster, script.host);
   const file = join(operator.bundle.subdirectory ?? '', path);
-  const skip = script.role === 'verify' ? skipRecordOnlyDatabases(operator.cluster) : [];
+  const excuses = excuseRecordOnlyDatabases(operator.cluster, [script.role]);
   // With --verbose, the output lists every change: see changesOf.
   const ran = {
-    ...(await runOnHost(operator, host, file, [...options, ...skip, '--verbose'])),
+    ...(await runOnHost(operator, host, file, [...options, ...excuses, '--verbose'])),
     path,
   };
   operator.runs.push(ran);
@@ -214,9 +214,18 @@ export async function runScript(
   return ran;
 }
 
-/** The option that the scripts advise for a database that they cannot query. */
-export const skipRecordOnlyDatabases = ({ recordOnlyDatabases }: Cluster): readonly string[] =>
-  recordOnlyDatabases.size === 0 ? [] : ['--skip-verification', [...recordOnlyDatabases].join()];
+/** The options that scripts of these roles advise for a database that they cannot query. */
+export function excuseRecordOnlyDatabases(
+  { recordOnlyDatabases }: Cluster,
+  roles: readonly Script['role'][],
+): readonly string[] {
+  const databases = [...recordOnlyDatabases].join();
+  if (databases === '') return [];
+  return [
+    ...(roles.includes('remove') ? ['--accept-divergence', databases] : []),
+    ...(roles.includes('verify') ? ['--skip-verification', databases] : []),
+  ];
+}
 
 /** Logs in to a host, runs a file of the bundle, and saves the transcript. */
 export async function runOnHost(

@@ -4,6 +4,7 @@ import { basename } from 'node:path';
 import { handOverToken, hostOf, tokenFile } from './cluster.ts';
 import {
   describeFailure,
+  excuseRecordOnlyDatabases,
   fencing,
   type Operator,
   readRecoveryLog,
@@ -14,7 +15,6 @@ import {
   type Story,
   scriptAt,
   scriptOf,
-  skipRecordOnlyDatabases,
 } from './operator.ts';
 
 /** Where to log in next, and the options to add there. */
@@ -99,8 +99,8 @@ export async function runRecover(
 ): Promise<ScriptRun> {
   const host = hostOf(operator.cluster, hostId);
   const offset = (await readRecoveryLog(host)).length;
-  const skip = skipRecordOnlyDatabases(operator.cluster);
-  const ran = await runOnHost(operator, host, 'recover.sh', ['--yes', ...options, ...skip]);
+  const excuses = excuseRecordOnlyDatabases(operator.cluster, ['remove', 'verify']);
+  const ran = await runOnHost(operator, host, 'recover.sh', ['--yes', ...options, ...excuses]);
   const log = (await readRecoveryLog(host)).slice(offset);
   for (const { path } of operator.bundle.scripts) {
     if (log.includes(`  ${basename(path)}  All checks passed`))

@@ -3,13 +3,14 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hostOf, waitHealthy } from '../cluster.ts';
-import { until } from '../machines.ts';
+import { run, until } from '../machines.ts';
 import { lose, returnHosts, twoOfThree } from '../stage.ts';
 import {
   type Database,
   type DatabaseNode,
   query,
   queryInstance,
+  runTask,
   withBackups,
 } from './databases.ts';
 import type { Incident } from './incident.ts';
@@ -119,6 +120,7 @@ async function rollbackFollowsPromotion(incident: Incident): Promise<void> {
 /** A table in no replication set leaves every subscription `replicating`. */
 async function tableIsOutsideItsSet(incident: Incident): Promise<void> {
   const { cluster, type } = incident;
+  await rehearse(incident);
   await query(cluster, first, 'CREATE TABLE orders (id int PRIMARY KEY)');
   await query(cluster, second, "SELECT spock.repset_remove_table('default', 'orders')");
   await loseQuorum(incident, twoOfThree);
@@ -130,6 +132,17 @@ async function tableIsOutsideItsSet(incident: Incident): Promise<void> {
 
   await query(cluster, second, "SELECT spock.repset_add_table('default', 'orders')");
   assert.match(await type('host-1', recover), /db1 +(?:ok|REPAIR) +2\/2/u);
+}
+
+/** A rehearsal on the healthy cluster reports on its databases and their backups. */
+async function rehearse(incident: Incident): Promise<void> {
+  const { stage, cluster } = incident;
+  await runTask(cluster, 'db1', 'POST', '/v1/databases/db1/nodes/n1/backups', { type: 'full' });
+  await takeBackup(incident);
+  const script = 'bash /root/recovery/host-1/before/rehearse-on-host-1.sh --apply 2>&1';
+  const { stdout } = await run(hostOf(cluster, 'host-1').machine, ['sh', '-c', script]);
+  assert.match(stdout, /db1/u);
+  stage.note(stdout);
 }
 
 const nodesOf = ({ databases }: Incident): readonly DatabaseNode[] =>
