@@ -59,7 +59,7 @@ restart_hosts() {
     release_service "${SERVICE_OF["${host}"]}" --force
   done
   for host in "$@"; do
-    wait_for "${DEADLINE_API}" "${host} to restart" \
+    wait_for_service "${SERVICE_OF["${host}"]}" "${DEADLINE_API}" "${host} to restart" \
       running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
     wait_for_healthy_hosts "${host}"
     run mv -T -- "${RUN_DIR}/restarting.${host}" "${RUN_DIR}/restarted.${host}"
