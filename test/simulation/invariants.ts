@@ -58,13 +58,15 @@ export function checkQuorumReturned({ hosts }: Scenario): void {
 export function checkFinished({ hosts, orchestrator }: Scenario): void {
   const cluster = getCurrentCluster();
   const members = readLines(`state/members/${cluster}`).map((line) => line.split('|')[2]);
+  const removalRecord = readWorld(`state/keys/${cluster}/plan-recovery%removed%app`);
   const problems: string[] = [];
   for (const { id, mode, fate } of hosts) {
     if (readWorld(`state/record/${id}`) === '') {
-      if (fate === 'alive' || fate === 'returning') problems.push(`${id} has been removed`);
+      if (fate !== 'gone') problems.push(`${id} has been removed, and is not back`);
       if (members.includes(id)) problems.push(`${id} is removed but still votes`);
       continue;
     }
+    if (removalRecord.includes(`"${id}":{`)) problems.push(`${id} lacks its database instances`);
     if (readHost(id, 'cp') !== 'serving') problems.push(`${id} is ${readHost(id, 'cp')}`);
     if (mode === 'server' && !members.includes(id)) problems.push(`${id} does not vote`);
     // Removing a Swarm hold restarts the server, which two voters cannot afford.

@@ -72,7 +72,9 @@ require_swarm_token() {
 # This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
 join_swarm() {
   local address='' # Docker then advertises the address from which it reaches the manager
-  if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then address=$(get_advertise_address); fi
+  if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then
+    address="${OPTIONS[--address]:-$(get_advertise_address)}"
+  fi
   jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
     '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
     <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
