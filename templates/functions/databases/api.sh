@@ -72,7 +72,7 @@ edit_removal_record() {
   local directory record
   directory=$(get_database_directory "${database}")
   record=$(jq -c "${jq_arguments[@]}" "${directory}/record.json")
-  # Change: etcdctl put plan-recovery/removed/<database>
+  # Change: etcdctl put plan-recovery/removed/${database}
   run etcdctl_timed put "plan-recovery/removed/${database}" <<<"${record}"
   echo "${record}" >"${directory}/record.json"
 }

@@ -75,7 +75,7 @@ delete_database() {
 delete_database_entry() {
   local database="$1"
   local task
-  # Irreversible: DELETE ${RECOVERY_API}/v1/databases/<database>?force=true
+  # Irreversible: DELETE ${RECOVERY_API}/v1/databases/${database}?force=true
   task=$(run_api_task DELETE "/v1/databases/${database}?force=true")
   wait_for "${DEADLINE_TASK}" "the deletion of ${database}" 'absent|failed' probe_database_state "${database}"
   if [[ "${LAST_STATE}" == 'failed' ]]; then
@@ -95,7 +95,7 @@ forget_instance_resources() {
       if .key | startswith("monitor.") then .value |= with_entries(select(IN(.value.attributes.host_id; $healthy[])))
       else select(.key | test("[.](network|job|patroni_cluster)$")) end)')
   if [[ -z "${stored}" ]]; then return 0; fi
-  # Irreversible: etcdctl put <key root>/resource_state/<database> (without the lost instances)
+  # Irreversible: etcdctl put <key root>/resource_state/${database} (bypasses the API, to drop the lost instances)
   run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${stored}"
 }
 

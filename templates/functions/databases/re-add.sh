@@ -218,7 +218,7 @@ rebuild_database() {
   if [[ -e "${directory}/removal.json" ]]; then remove_database_hosts "${database}"; fi
   # Rarely: an earlier attempt has failed
   if [[ -e "${directory}/withdrawal.json" ]]; then
-    # Irreversible: POST ${RECOVERY_API}/v1/databases/<database> (deletes the half-added instances)
+    # Irreversible: POST ${RECOVERY_API}/v1/databases/${database} (deletes the half-added instances)
     update_database "${database}" withdrawal ''
     edit_removal_record "${database}" 'del(.update)'
   fi
@@ -244,7 +244,7 @@ add_database_hosts() {
     --arg added "${added}" '.hosts[$added / "," | .[]].is_being_added = true
     | .first_backups += [$request[0].spec.nodes[] | select(.source_node and .backup_config.repositories[0]).name]'
   # Without force_update, instances whose spec is unchanged keep their old list of etcd members.
-  # Change: POST ${RECOVERY_API}/v1/databases/<database>?force_update=true
+  # Change: POST ${RECOVERY_API}/v1/databases/${database}?force_update=true
   update_database "${database}" addition force_update=true
   report_reset_services "${database}" "${hosts}"
   edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVED_SERVERS}" \

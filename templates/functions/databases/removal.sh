@@ -235,7 +235,7 @@ remove_database_hosts() {
   findings=$(jq -r '.findings[]' "${directory}/comparison.json")
   if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
   plan_removal_record "${directory}"
-  # Irreversible: POST ${RECOVERY_API}/v1/databases/<database>?remove_host=... (drops the nodes on the lost hosts)
+  # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
   update_database "${database}" removal "remove_host=${hosts//,/'&remove_host='}"
   edit_removal_record "${database}" 'del(.update)'
 }

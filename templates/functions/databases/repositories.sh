@@ -37,7 +37,7 @@ take_first_backups() {
       task=$(get_database_tasks "${database}" | jq -r --arg node "${node}" \
         'map(select(.type == "node_backup" and .node_name == $node)) | last | select(.status == "running").task_id')
       if [[ -z "${task}" ]]; then
-        # Change: POST ${RECOVERY_API}/v1/databases/<database>/nodes/<node>/backups
+        # Change: POST ${RECOVERY_API}/v1/databases/${database}/nodes/<node>/backups
         task=$(run_api_task POST "/v1/databases/${database}/nodes/${node}/backups" "${directory}/backup.json")
       fi
       wait_for_task "the backup of ${database} ${node}" "/v1/databases/${database}/tasks/${task}"

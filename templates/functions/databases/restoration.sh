@@ -14,7 +14,7 @@ request_restoration() {
       | .nodes[] | select((.backup_config // $inherited).repositories[0]).name] as $candidates
     | map(select(.type == "node_backup" and .status == "completed").node_name | select(IN($candidates[])))
     | {request: $request[0], source_node: (last // $candidates[0])}') || die_unreadable "${database}"
-  # Change: etcdctl put plan-recovery/restore/<database>
+  # Change: etcdctl put plan-recovery/restore/${database}
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
 }
 
@@ -121,7 +121,7 @@ is_created_by_others() {
 
 close_restoration() {
   local database="$1"
-  # Change: etcdctl del plan-recovery/restore/<database>
+  # Change: etcdctl del plan-recovery/restore/${database}
   run etcdctl_timed del "plan-recovery/restore/${database}"
 }
 
@@ -161,7 +161,7 @@ create_from_repository() {
       ;;
   esac
   order=$(jq -sc '.[0] + {attempt: .[1].spec.nodes[0].backup_config.repositories[0].id}' "${directory}"/{order,creation}.json)
-  # Change: etcdctl put plan-recovery/restore/<database>
+  # Change: etcdctl put plan-recovery/restore/${database}
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
   # Change: POST ${RECOVERY_API}/v1/databases (with restore_config)
   run_api_task POST /v1/databases "${directory}/creation.json"

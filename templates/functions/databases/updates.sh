@@ -125,7 +125,7 @@ release_database() {
     || die_unreadable "${database}"
   for task in ${tasks}; do
     path="/v1/databases/${database}/tasks/${task}"
-    # Irreversible: GET ${RECOVERY_API}/v1/databases/<database>/tasks/<task>/cancel
+    # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
     if run api_get "${path}/cancel"; then
       info "Cancelled task ${task} of database ${database}"
       poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
@@ -134,6 +134,6 @@ release_database() {
     fi
   done
   entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
-  # Change: etcdctl put <key root>/databases/<database> (marks it as failed)
+  # Change: etcdctl put <key root>/databases/${database} (bypasses the API, to mark it as failed)
   run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
 }
