@@ -15,10 +15,10 @@ create_suite() {
 # bin/ becomes /usr/bin of every machine, so a script that runs any other command fails. The fakes use tools/.
 install_commands() {
   local command paths
-  local -a simulated=(curl docker dpkg-query etcd etcdctl etcdutl hostname ip pg_waldump psql rsync ss systemctl)
-  local -a wrapped=(chcon chmod chown cp date df flock getent install ln mkdir mv openssl rm rmdir sha256sum sleep tee
+  local -a simulated=(curl docker dpkg-query etcd etcdctl etcdutl hostname ip pg_waldump psql rclone rsync ss systemctl)
+  local -a wrapped=(chcon chmod chown cp date df find flock getent install ln mkdir mv openssl rm rmdir sha256sum sleep tee
     timeout touch)
-  local -a real=(age awk base64 basename bash cat cmp comm cut diff dirname du env find findmnt grep gzip head
+  local -a real=(age awk base64 basename bash cat cmp comm cut diff dirname du env findmnt grep gzip head
     ionice jq mkfifo mktemp od paste readlink realpath renice sed setpriv sort stat sync tail tar tr uniq wc xargs)
   paths=$(PATH="${PATH}:/usr/sbin" type -P "${real[@]}" "${wrapped[@]}" chroot mount sha1sum unshare)
   xargs -d '\n' cp -L -t "${WORLD_SUITE}/tools" <<<"${paths}"
