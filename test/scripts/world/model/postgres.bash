@@ -137,7 +137,7 @@ race_for_leader() {
 
 # Promotes the leader if necessary. The others follow it, and are rewound if they have commits of their own.
 lead() {
-  local keys="$1" leader="$2" id source file
+  local keys="$1" leader="$2" id source contents file
   find_instance "${leader}"
   read_pgdata
   if ((${#COMMITS[@]} == 0)); then # it has no data, and gives the key up
@@ -152,11 +152,12 @@ lead() {
   fi
   put "${keys}status" "{\"optime\":${POSITION}}"
   put "${keys}history" "[[$((TIMELINE - 1)),0]]"
-  source="${PGDATA}"
+  source="${PGDATA}" contents="${TIMELINE} ${COMMITS[*]}"
   for id in "${@:3}"; do
     find_instance "${id}"
     if [[ "${id}" == "${leader}" ]] || is "stuck/${id}" yes; then continue; fi
-    if [[ -d "${PGDATA}" ]] && diff -rq "${source}" "${PGDATA}" >/dev/null; then continue; fi
+    read_pgdata
+    if [[ "${TIMELINE} ${COMMITS[*]}" == "${contents}" ]]; then continue; fi
     rm -rf -- "${PGDATA:?}"
     cp -a -- "${source}" "${PGDATA}"
   done
