@@ -28,6 +28,8 @@ import { truncate } from '../text/characters.ts';
 const inputLimit = 16 * 1024 * 1024;
 /** Plans and other bundle files can be much larger than an inventory. */
 export const planLimit = 256 * 1024 * 1024;
+/** Earlier releases never trimmed a host's log. This holds eight years of hourly backups. */
+export const logLimit = 256 * 1024 * 1024;
 
 /** Timeouts for a pipe with no writer and for one with a silent writer. */
 const pipeTimeoutMs = { nobody: 2000, silent: 30_000 };
@@ -63,8 +65,9 @@ export async function readInputText(file: string, limit = inputLimit): Promise<T
 /** Reads several inputs, and reports every one that cannot be read. */
 export async function readInputTexts(
   files: readonly string[],
+  limit = inputLimit,
 ): Promise<Result<{ texts: readonly string[] }>> {
-  const inputs = await Promise.all(files.map((file) => readInputText(file)));
+  const inputs = await Promise.all(files.map((file) => readInputText(file, limit)));
   const texts = inputs.flatMap((input) => (input.ok ? [input.text] : []));
   return texts.length === files.length ? { ok: true, texts } : fail(...listFailures(inputs));
 }
