@@ -15,6 +15,7 @@ fi
 bash test/prerequisites.sh
 mkdir -p .cache
 rm -f .cache/matched-changes
+rm -f .cache/matched-changes
 passed=0
 failed=0
 announce() { printf '\n== %s (after %d s)\n' "$1" "${SECONDS}"; }
@@ -59,6 +60,13 @@ if grep -q '^1\.\.' .cache/bats.tap; then
   if ((skipped > 0)); then printf '%d skipped\n' "${skipped}"; fi
 else
   count 0 1
+fi
+# teardown_suite fails on a change that no script lists. It is not among the planned tests.
+if grep -q '^not ok .* teardown_suite' .cache/bats.tap; then count 0 1; else count 1 0; fi
+
+if [[ -n "${all}" ]]; then
+  announce 'declared changes that no test makes'
+  if npx tsx test/changes/check.ts --unmatched; then count 1 0; else count 0 1; fi
 fi
 
 announce finished
