@@ -14,7 +14,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { createDiagnostic } from '../diagnostics/diagnostic.ts';
 import {
   fail,
   failBecause,
@@ -275,15 +275,4 @@ export function getErrorCode(error: unknown): string {
 /** Whether an error comes from the operating system, and not from a bug of ours. */
 export function isSystemError(error: unknown): boolean {
   return error instanceof Error && 'syscall' in error && /^E[A-Z0-9]+$/u.test(getErrorCode(error));
-}
-
-// For the callers in review/ and pack/ that do not take a Result yet.
-
-const unwrap = (read: Text) => (read.ok ? read.text : (read.diagnostics[0] as Diagnostic));
-export const readInput = async (file: string, limit?: number) =>
-  unwrap(await readInputText(file, limit));
-export const readText = (file: string) => unwrap(readBundleText(file));
-export function readRegularFile(file: string, limit: number) {
-  const read = readFileBytes(file, limit);
-  return read.ok ? { bytes: read.bytes, mode: read.mode } : read.reason;
 }
