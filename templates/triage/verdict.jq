@@ -1,17 +1,27 @@
-# Decides from the facts whether quorum is lost, by the same rules as phase 1.
+# Applies the rule of phase 1 (get_quorum_rule) to the facts, and words its verdict.
 
-def quorum_size: length / 2 | floor + 1;
 def servers_in(states): [.hosts[] | select(.etcd | IN(states)).id];
 def servers: [.hosts[] | select(.mode == "server").id];
-def inconclusive_servers: servers - servers_in("leader", "no-leader", "silent", "closed");
 
-# Members may disagree about who votes, so there is one list for each. The inventory counts only if none responds.
+# Translates the facts into the rule's input. A learner may name a leader that is gone, but it cannot have one alone.
+def survey:
+  (.data.state | IN("stopped", "copy")) as $has_data
+  | [.hosts[].voters[]?] as $voters
+  | .hosts | sort_by(.etcd != "leader") | map(select(.mode == "server") | {
+      id,
+      state: (if .etcd == "leader" then "serving"
+        elif .etcd == "no-leader" or (.voters != null and (.id | IN($voters[]) | not)) then "running"
+        elif .etcd | IN("silent", "closed") | not then "unknown"
+        elif .id == $host and $has_data then "startable"
+        else "unreachable" end),
+      voters: (.voters | if . == null then null else map(sub("^$"; "(unstarted)")) end)
+    });
+
+# The voters according to a member with a leader, if there is one.
 def voter_lists:
-  [.hosts | sort_by(.etcd != "leader")[].voters | values] as $reported
-  | if $reported != [] then $reported elif servers_in("leader") != [] then [servers_in("leader")] else [servers] end;
-
-# A member that was added but never started has no name.
-def unknown_voters: (voter_lists | add | unique) - servers - [""];
+  if all(.hosts[]; .voters == null) and servers_in("leader") != [] then [servers_in("leader")]
+  else survey | reported_voter_lists end;
+def unknown_voters: survey | list_unknown_voters;
 
 # With wrong ports in the inventory, a healthy cluster would be silent too.
 def may_run_on_other_ports:
@@ -31,28 +41,26 @@ def verdict_with_leader:
     else ["unclear", "There is a leader, but the cluster has only \($voters) of \(servers | length) voting members, so a "
       + "recovery may be in progress. Run bash recover.sh --status."] end;
 
-def verdict_without_leader:
-  (servers_in("no-leader") + [select(.data.state | IN("stopped", "copy")) | $host]) as $available
-  | (voter_lists | map({total: length, required: quorum_size, available: map(select(IN($available[]))) | length})
-      | min_by(.required - .available)) as $count
-  | "\($count.available) of \($count.total) voting members can run, \($count.required) required" as $tally
-  | if ($is_root or $has_certificates) | not then
-      ["unclear", "Quorum state unknown: only root can read the etcd certificates. Run triage.sh as root."]
-    elif unknown_voters != [] then
-      ["unclear", "Quorum state unknown: this bundle cannot probe \(unknown_voters | join(", ")). Use a current bundle."]
-    elif may_run_on_other_ports then
-      ["unclear", "Quorum state unknown: the local Control Plane may be running, but does not respond on the ports in "
-        + "the inventory. If it has just started, wait a minute. Otherwise check the inventory."]
-    elif inconclusive_servers - (voter_lists | add) != inconclusive_servers then
-      ["unclear", "Quorum state unknown. " + if $has_certificates then "Run triage.sh again in 15 s, with --limit 10."
-        else "This host has no etcd certificates: run triage.sh on a server that is up." end]
-    elif $count.available >= $count.required then
-      ["unclear", "No leader, but \($tally). Do not recover: start them and check that they can reach each other."]
-    else ["lost", "Quorum lost: \($tally). If you can start \($count.required - $count.available) more with intact data, "
+def verdict_without_leader($quorum):
+  if ($is_root or $has_certificates) | not then
+    ["unclear", "Quorum state unknown: only root can read the etcd certificates. Run triage.sh as root."]
+  elif unknown_voters != [] then
+    ["unclear", "Quorum state unknown: this bundle cannot probe \(unknown_voters | join(", ")). Use a current bundle."]
+  elif may_run_on_other_ports then
+    ["unclear", "Quorum state unknown: the local Control Plane may be running, but does not respond on the ports in "
+      + "the inventory. If it has just started, wait a minute. Otherwise check the inventory."]
+  elif $quorum.verdict == "lost" then
+    ["lost", "Quorum lost: \($quorum.tally). If you can start \($quorum.missing) more with intact data, "
       + "no recovery is needed."
-      + if (servers_in("silent", "closed") - [$host] | length) < $count.required then ""
-        else " The others could still have quorum behind a network partition: make sure that they are off." end] end;
+      + if (servers_in("silent", "closed") - [$host] | length) < $quorum.required then ""
+        else " The others could still have quorum behind a network partition: make sure that they are off." end]
+  elif $quorum.verdict == "electable" then
+    ["unclear", "No leader, but \($quorum.tally). Do not recover: start them and check that they can reach each other."]
+  else
+    ["unclear", "Quorum state unknown. " + if $has_certificates then "Run triage.sh again in 15 s, with --limit 10."
+      else "This host has no etcd certificates: run triage.sh on a server that is up." end] end;
 
 def verdict:
-  (if servers_in("leader") != [] then verdict_with_leader else verdict_without_leader end) as [$state, $words]
+  (survey | assess_quorum) as $quorum
+  | (if $quorum.verdict == "kept" then verdict_with_leader else verdict_without_leader($quorum) end) as [$state, $words]
   | voter_lists[0] | {$state, $words, servers: length, quorum: quorum_size};
