@@ -44,7 +44,7 @@ back_up_and_lose_quorum() {
   rmdir -- "$(here)"
   refused 78 'holds no Control Plane data' "${prepare}"
   refused_with 78 'cannot decrypt' "${prepare}" "${fenced[@]}" --from root/backup --identity root/wrong-key
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/backup --identity root/key
+  WORLD_INPUT="${home}/key" recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/backup --identity -
   assert_ran 'docker stack deploy'
   recovered host-2 'Log in to host-3' --swarm-token-file /root/manager-token
   assert_voters host-1 host-2
