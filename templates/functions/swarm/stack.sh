@@ -112,7 +112,7 @@ get_corrected_stack() {
         $0 = head tail
       }
     }
-    { print }' "${file}"
+    { print }' "${file}" | replace_former_addresses 'PGEDGE_.*ADDRESS'
 }
 
 # Deploying a stack file that pins replaced nodes would stop those servers, and can lose quorum again. Sets PINS, and
