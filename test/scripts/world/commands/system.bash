@@ -17,6 +17,7 @@ respond() {
   case "${COMMAND}" in
     df | dpkg-query) "fake_${COMMAND//-/_}" "$@" ;;
     rsync) fake_rsync "${@: -2}" ;;
+    rclone) if [[ "$1" == copy ]]; then fake_rsync "${@: -2}"; else printf '{"Features":{"IsLocal":false}}\n'; fi ;;
     ss) ;;
     flock) exec flock --timeout 0.3 "${@:3}" ;;
     hostname) printf '%s\n' "${WORLD_HOST}" ;;
