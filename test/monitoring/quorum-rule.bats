@@ -71,3 +71,30 @@ END
     esac
   done; done; done
 }
+
+@test "triage.sh translates its facts into the rule's states" {
+  local rule program
+  rule=$(get_quorum_rule)
+  program=$(<"${BATS_TEST_DIRNAME}/../../templates/triage/verdict.jq")
+  # Each row has the verdict, the local data, and what each member shows; =DIGITS are the voters that it reports.
+  run jq -Rr --arg host host-1 --argjson is_root true --argjson has_certificates true "${rule}${program}"'
+    . as $row | [splits(" +")] as [$expected, $data] | [splits(" +")][2:]
+    | [to_entries[] | (.value | split("=")) as [$etcd, $voters] | {id: "host-\(.key + 1)", mode: "server", $etcd,
+        voters: (if $voters then $voters | split("") | map(if . == "u" then "" else "host-\(.)" end) else null end)}]
+    | {hosts: ., own: .[0], data: {state: $data, inUse: false}, service_state: "stopped"}
+    | verdict | select(.state != $expected) | "\($row): \(.words)"' <<'END'
+kept     running  leader=123     leader=123     silent
+kept     running  leader         leader         leader
+lost     running  no-leader=123  silent         closed
+lost     stopped  closed         silent         silent
+lost     running  no-leader=12u  silent         silent
+lost     running  no-leader=12   silent         unsettled=12
+unclear  running  no-leader=12   silent         mute
+unclear  running  no-leader=123  no-leader=123  silent
+unclear  stopped  closed         no-leader=123  silent
+unclear  running  no-leader=123  unsettled=123  silent
+unclear  running  no-leader=124  silent         silent
+END
+  assert_success
+  assert_output ''
+}
