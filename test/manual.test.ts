@@ -26,7 +26,7 @@ function findBrokenLinks(files: Files): readonly string[] {
     ),
   ]);
   return documents.flatMap(({ path, text }) =>
-    [...text.matchAll(/\]\((?!https:)([^)]+)\)/gu)].flatMap(([, link = '']) => {
+    [...text.matchAll(/\]\((?!https:)([^)]+?)(?:#L[\dL-]+)?\)/gu)].flatMap(([, link = '']) => {
       const target = link.startsWith('#') ? path + link : posix.join(posix.dirname(path), link);
       return targets.has(target) ? [] : `${path}: ${link}`;
     }),
