@@ -9,7 +9,7 @@ step() {
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
-    show_changes "${SELF}" "$1"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

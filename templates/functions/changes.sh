@@ -1,4 +1,4 @@
-# Shows the changes that the header of a script lists for one step, or for all steps.
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
@@ -13,11 +13,12 @@ show_changes() {
 
 # A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
 get_listed_changes() {
-  local script="$1" step_name="$2"
-  awk -v wanted="${step_name}" '
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
     /^$/ { exit }
     /^#   [a-z_]+:/ {
-      selected = (wanted == "" || $2 == wanted ":")
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
     selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"

@@ -18,9 +18,11 @@ function checkRecords(directory: string): readonly string[] {
 
 async function checkDeclarations(): Promise<readonly string[]> {
   const { bundleOf, examples } = await import('../goldens.ts');
+  const { loadTemplates } = await import('../../compiler/emit/templates.ts');
   const files = (await Promise.all(examples().map(bundleOf))).flat();
   const scripts = files.filter(({ path }) => path.endsWith('.sh')).map(({ text }) => text);
-  return findUnmatchedDeclarations(scripts);
+  // A function may be in no example, because it needs a setting that none of them has.
+  return findUnmatchedDeclarations([...scripts, ...Object.values(loadTemplates().library)]);
 }
 
 function report(problems: readonly string[], advice: string): void {

@@ -3,8 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readChangeList } from '../../compiler/emit/changes/list.ts';
-import { isReadOnly } from '../conventions/changes.ts';
-import { type Argv, createMatcher, spell } from './match.ts';
+import { type Argv, createMatcher, needsListing, spell } from './match.ts';
 
 /**
  * Throws if the scripts have called Docker, etcd, systemd or the API in a way that none of them lists.
@@ -39,7 +38,5 @@ function readChangingCall(start: Argv): readonly Argv[] {
   const argv = start.slice(4);
   const [program = ''] = argv;
   if (!/^(curl|docker|etcdctl|etcdutl|systemctl)$/u.test(program)) return [];
-  const words = program === 'curl' ? argv : spell(argv)[0];
-  const isQuery = /^docker (exec .* psql |service logs )| (--)?version$/su.test(words.join(' '));
-  return isQuery || isReadOnly(words) ? [] : [argv];
+  return needsListing(argv) ? [argv] : [];
 }

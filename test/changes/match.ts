@@ -1,6 +1,7 @@
 // Matches the programs that a script has started against the list of changes in its header.
 
 import type { Change } from '../../compiler/emit/changes/list.ts';
+import { isReadOnly } from '../conventions/changes.ts';
 
 /** A program and its arguments. */
 export type Argv = readonly string[];
@@ -9,14 +10,20 @@ const fileCommands = /^(chmod|chown|chcon|cp|install|ln|mkdir|mv|rm|rmdir|tee|to
 const ownPath = /^\/dev\/|(^|\/)plan-recovery(\/|$)/u;
 const backupPath = /plan-recovery\/snapshots\/[^.]/u;
 
-/** False for what the header says that it leaves out: new directories, and working files. */
+/** False for queries, and for what the header says that it leaves out: new directories, and working files. */
 export function needsListing([program = '', ...args]: Argv): boolean {
-  if (!fileCommands.test(program)) return true;
+  if (!fileCommands.test(program)) return !isQuery([program, ...args]);
   if (program === 'mkdir' || (program === 'install' && args.includes('-d'))) return false;
   const operands = getOperands(args);
   if (program === 'rm' && operands.some((path) => backupPath.test(path))) return true;
   const changed = /^(mv|rm|rmdir|tee|touch)$/u.test(program) ? operands : operands.slice(-1);
   return changed.some((path) => !ownPath.test(path));
+}
+
+function isQuery(argv: Argv): boolean {
+  const words = argv[0] === 'curl' ? argv : spell(argv)[0];
+  const query = /^(psql|rclone backend) |^docker (exec .* psql |service logs )| (--)?version$/su;
+  return isReadOnly(words) || query.test(words.join(' '));
 }
 
 function getOperands(args: Argv): Argv {
@@ -29,7 +36,8 @@ function getOperands(args: Argv): Argv {
 export function spell([program = '', ...args]: Argv): readonly [Argv, ...Argv[]] {
   if (program === 'curl') {
     const method = args.find((_, index) => /^(-X|--request)$/u.test(args[index - 1] ?? ''));
-    return [[method ?? 'POST', args.findLast((arg) => /^https?:\/\//u.test(arg)) ?? '']];
+    const implied = args.some((arg) => arg.startsWith('--data')) ? 'POST' : 'GET';
+    return [[method ?? implied, args.findLast((arg) => /^https?:\/\//u.test(arg)) ?? '']];
   }
   const literal = [program, ...args.filter((_, index) => !isNoise(args, index))];
   if (!fileCommands.test(program)) return [literal];
@@ -80,7 +88,7 @@ function convertWord(word: string): string {
   const token = /\$RUN_DIR|\$\{[^}]+\}|\$\w+|<[^<>]+>|\.\.\.|\{([^{}]*,[^{}]*)\}|[^\w]/gu;
   return word.replace(token, (found, alternatives?: string) => {
     if (found === '$RUN_DIR') return 'plan-recovery/[^\\0/]+';
-    if (found === '...') return '[^\\0]*';
+    if (found === '...' || (found.startsWith('<') && found !== word)) return '[^\\0]*';
     if (alternatives !== undefined)
       return `(?:${alternatives.split(',').map(convertWord).join('|')})`;
     return found.length > 2 || /^\$\w/u.test(found)

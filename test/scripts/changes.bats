@@ -16,7 +16,7 @@ load case
   assert_line --partial '! POST http://192.168.104.1:3000/v1/databases/app?remove_host='
   refute_line --partial 'bypasses the API'
   allowed "${remove}" --release app
-  assert_line --partial '! etcdctl put .../databases/app  (bypasses the API'
+  assert_line --regexp 'etcdctl put .*/databases/app  .bypasses the API'
 
   world_before "${verify}"
   allowed "${verify}"
@@ -37,4 +37,20 @@ load case
   assert_failure
   assert_line '02-restore-on-host-1.sh does not list:  # Change: docker service scale control-plane_host-3=0'
   assert_line '02-restore-on-host-1.sh does not list:  # Change: write /etc/planted'
+}
+
+@test "the changes of a backup with retention, encryption and off-host copies are listed" {
+  local recipient
+  recipient=$(age-keygen 2>/dev/null | age-keygen -y)
+  compile_variant off-host "${three}" \
+    ".before = {keep: 1, rsync: \"backup@vault:acme/\", rclone: \"vault:acme\", recipients: [\"${recipient}\"]}"
+  WORLD_INTACT=yes build_world off-host
+  applied off-host/before/snapshot-on-host-1.sh
+  pass_time 60
+  clear_journal
+  applied off-host/before/snapshot-on-host-1.sh
+  assert_ran ' rm -- /.*/snapshots/acme-host-1-.*tar$'
+  assert_ran ' find .*/encrypted/ .* -delete$'
+  assert_ran ' rsync .* backup@vault:acme/$'
+  assert_ran ' rclone copy .* vault:acme$'
 }

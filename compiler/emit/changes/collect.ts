@@ -49,6 +49,8 @@ interface Source {
   readonly linesBefore: { readonly main: number; readonly library: number };
 }
 
+type Predicate = (word: string) => boolean;
+
 /** How the script gets to a statement. */
 interface Path {
   readonly scope: Scope;
@@ -62,6 +64,7 @@ interface Path {
 /** In the order of execution. */
 export function collectChanges({ main, library, constants, linesBefore }: Source): Change[] {
   const own = new Map(parseFunctions(main).map((definition) => [definition.name, definition]));
+  const isFunction = (word: string) => own.has(word) || library.has(word);
   const changes: Change[] = [];
 
   function call(name: string, parameters: readonly Value[], path: Omit<Path, 'scope' | 'shift'>) {
@@ -80,7 +83,7 @@ export function collectChanges({ main, library, constants, linesBefore }: Source
     let path = outer;
     if (node.kind === 'function' || node.kind === 'statement') {
       path = addConditions(path, node.comments);
-      changes.push(...readDeclarations(node, path));
+      changes.push(...readDeclarations(node, path, isFunction));
     } else if (node.kind === 'loop') {
       const values = node.words.map((word) => evaluateWord(word, path.scope));
       const isKnown = values.every((value) => value !== undefined);
@@ -88,9 +91,13 @@ export function collectChanges({ main, library, constants, linesBefore }: Source
     } else if (node.kind === 'command') {
       assignVariables(node, path.scope);
       // Steps and probes are passed by name, followed by their arguments.
-      const index = node.words.findIndex(({ text }) => own.has(text) || library.has(text));
-      const parameters = node.words.slice(index + 1).map((word) => evaluateWord(word, path.scope));
-      call(node.words[index]?.text ?? '', parameters, enterStep(path, node));
+      for (const [index, { text }] of node.words.entries()) {
+        if (!isFunction(text)) continue;
+        const parameters = node.words
+          .slice(index + 1)
+          .map((word) => evaluateWord(word, path.scope));
+        call(text, parameters, enterStep(path, node, isFunction));
+      }
     }
     for (const child of node.children) visit(child, path);
   }
@@ -111,15 +118,18 @@ function addConditions(path: Path, comments: readonly Comment[]): Path {
 }
 
 /** The conditions so far decide whether the step runs at all, which a dry run knows. */
-function enterStep(path: Path, node: Outline): Path {
+function enterStep(path: Path, node: Outline, isFunction: Predicate): Path {
   if (node.kind !== 'command' || node.words[0]?.text !== 'step') return path;
-  const step = { name: node.words[2]?.text ?? '', conditions: path.conditions };
+  // Different steps may pass their functions to the same one, such as start_job.
+  const words = node.words.slice(2).map(({ text }) => text);
+  const step = { name: words.findLast(isFunction) ?? words[0] ?? '', conditions: path.conditions };
   return { ...path, step, conditions: [] };
 }
 
 function readDeclarations(
   node: Extract<Outline, { comments: unknown }>,
   outer: Path,
+  isFunction: Predicate,
 ): readonly Change[] {
   return node.comments.flatMap(({ text, line }) => {
     const [, kind, declared, note = ''] = declarationPattern.exec(text) ?? [];
@@ -127,7 +137,7 @@ function readDeclarations(
     if (command === undefined) return [];
     // A declaration directly above a step belongs to that step.
     const [path = outer] = flatten(node.children)
-      .map((child) => enterStep(outer, child))
+      .map((child) => enterStep(outer, child, isFunction))
       .filter((inner) => inner !== outer);
     return {
       command,

@@ -46,11 +46,13 @@ export function evaluateWord({ parts, value }: Word, scope: Scope): Value {
 }
 
 function evaluateParts(parts: readonly WordPart[], scope: Scope): Value {
-  const values = parts.map((part) => evaluatePart(part, scope));
-  if (values.length === 1) return values[0];
-  return values.every((value) => value !== undefined)
-    ? [values.map(formatValue).join('')]
-    : undefined;
+  if (parts.length === 1) return evaluatePart(parts[0] as WordPart, scope);
+  const texts = parts.map((part) => {
+    const value = evaluatePart(part, scope);
+    if (value !== undefined) return formatValue(value);
+    return part.type === 'ParameterExpansion' ? `<${part.parameter.toLowerCase()}>` : '<value>';
+  });
+  return [texts.join('')];
 }
 
 function evaluatePart(part: WordPart, scope: Scope): Value {

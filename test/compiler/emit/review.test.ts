@@ -32,7 +32,7 @@ test('every function links to its lines', () => {
   }
 });
 
-test.each([/etcdctl put \S*\/databases\//u, /docker swarm leave --force/u, /docker kill/u])(
+test.each([/etcdctl put [^`]*\/databases\//u, /docker swarm leave --force/u, /docker kill/u])(
   'the owner is asked about %s',
   (command) => {
     expect(/^## Questions.*?^## /msu.exec(sheet)?.[0]).toMatch(command);
