@@ -1,8 +1,10 @@
-# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
-# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now reported=''
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
@@ -16,6 +18,9 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
