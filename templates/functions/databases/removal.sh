@@ -23,6 +23,16 @@ require_hosts_down() {
   done
 }
 
+# A host that has been removed already loses nothing by this run, and may be joining again.
+require_other_hosts_down() {
+  local subject="$1" lost_hosts="$2"
+  local host others=''
+  for host in ${lost_hosts//,/ }; do
+    if [[ "${host}" != "${subject}" ]] && is_registered "${host}"; then others+="${others:+,}${host}"; fi
+  done
+  require_hosts_down "${others}"
+}
+
 # Prints closed, serving, uninitialized (which is its replacement), or the endpoints that accept connections.
 # A host that the inventory lacks is probed at the addresses in its entry, on this host's ports.
 probe_lost_host() {
