@@ -14,6 +14,7 @@ import { createScriptEmitter } from '../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
 import { buildPlan } from '../../compiler/plan/build.ts';
+import { findUndeclaredChanges } from '../changes/drift.ts';
 import { createCluster, readRecording, respond } from './cluster.ts';
 
 const quickJq = 'test/scripts/quick-jq.sh';
@@ -62,7 +63,10 @@ require_restored_cluster() { RUN_DIR=plan-recovery/run ETCDCTL_ENDPOINTS="\${REC
 export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
   const cluster = createCluster();
   const directory = mkdtempSync(join(tmpdir(), 'databases-'));
+  const requests: string[] = [];
   const listener: RequestListener = async (request, response) => {
+    const url = `http://${request.headers.host}${request.url}`;
+    if (request.url !== '/tool') requests.push(`curl -X ${request.method} ${url}`);
     const [status, body] = respond(
       cluster,
       request.method ?? '',
@@ -110,9 +114,13 @@ export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
         (main) => `PATH="${directory}/bin:$PATH"${overrides}${functions}\n${main}`,
       );
     write('script.sh', script);
+    const earlierCommands = cluster.commands.length;
     const shell = $({ nothrow: true, quiet: true, input: '' });
     const { exitCode, stdout, stderr } = await shell`bash ${join(directory, 'script.sh')} ${args}`;
     expect(stdout + stderr + cluster.commands.join()).not.toMatch(/secret-\d/u);
+    const calls = [...requests.splice(0), ...cluster.commands.slice(earlierCommands)];
+    const argvs = calls.map((call) => call.split(' '));
+    expect(findUndeclaredChanges(script, argvs)).toEqual([]);
     return { status: exitCode, output: stdout + stderr };
   }
 
