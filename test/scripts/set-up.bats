@@ -38,3 +38,10 @@ use_bundle() {
   assert_failure
   refute_output --partial 'is set up'
 }
+
+@test "a pre-incident bundle uses the scripts in this server's own directory" {
+  use_bundle before-the-incident/host-1
+  run on_machine host-2 "${GENERATED}/before-the-incident/set-up.sh"
+  assert_ended 3
+  assert_line --partial 'install-timer-on-host-2.sh: dry run'
+}
