@@ -1,6 +1,6 @@
 // Finds the functions in bash source, and those that a piece of bash reaches.
 
-import { flatten, type Outline, parseOutline } from './syntax.ts';
+import { flatten, type Outline, once, parseOutline } from './syntax.ts';
 
 /** What a piece of bash depends on. */
 export interface References {
@@ -28,7 +28,19 @@ export function parseFunctions(source: string): readonly BashFunction[] {
     const code = source.slice(outline.start, outline.end);
     const lastLine = outline.line + code.split('\n').length - 1;
     const text = lines.slice(line - 1, lastLine).join('\n');
-    return { name: outline.name, text, line, outline, ...collectReferences([outline], code) };
+    const getReferences = once(() => collectReferences([outline], code));
+    return {
+      name: outline.name,
+      text,
+      line,
+      outline,
+      get words() {
+        return getReferences().words;
+      },
+      get variables() {
+        return getReferences().variables;
+      },
+    };
   });
 }
 

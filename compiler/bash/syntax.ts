@@ -54,13 +54,35 @@ export function parseOutline(source: string): readonly Outline[] {
     return { comments, line };
   };
 
-  const convert = (node: SyntaxNode): readonly Outline[] => {
+  const convertChildren = (node: SyntaxNode) => {
     const children: Outline[] = [];
     forEachChild(node, (child) => void children.push(...convert(child)));
+    return children;
+  };
+
+  const convert = (node: SyntaxNode): readonly Outline[] => {
+    if (node.type === 'Function') {
+      // Splitting a script into its functions does not need their bodies.
+      const getChildren = once(() => convertChildren(node));
+      const definition = {
+        name: node.name.value,
+        start: node.pos,
+        end: node.end,
+        ...getComments(node.pos),
+      };
+      return [
+        {
+          kind: 'function',
+          ...definition,
+          get children() {
+            return getChildren();
+          },
+        },
+      ];
+    }
+    const children = convertChildren(node);
     const span = { start: node.pos, end: node.end, children };
     switch (node.type) {
-      case 'Function':
-        return [{ kind: 'function', name: node.name.value, ...getComments(node.pos), ...span }];
       case 'Statement':
         if (node.command.type === 'Function') return children;
         return [{ kind: 'statement', ...getComments(node.pos), ...span }];
@@ -81,6 +103,15 @@ export function parseOutline(source: string): readonly Outline[] {
     }
   };
   return convert(parse(source));
+}
+
+/** Computes a value when it is first needed. */
+export function once<Value extends object>(compute: () => Value): () => Value {
+  let value: Value | undefined;
+  return () => {
+    value ??= compute();
+    return value;
+  };
 }
 
 function isOutput(redirect: Redirect): redirect is Redirect & { readonly target: Word } {

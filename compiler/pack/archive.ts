@@ -33,7 +33,8 @@ export function createCompressor(): (entry: Entry) => CompressedEntry {
     // In latin1, an index into the text is an index into the bytes.
     for (const { 0: text, index } of blocks.toString('latin1').matchAll(sharedText)) {
       if (text.length < smallestShared) continue;
-      members.push(compress(blocks.subarray(done, index)), compressShared(text));
+      // Compressing these thousands of small parts takes most of the time, and a higher level gains little.
+      members.push(compress(blocks.subarray(done, index), 1), compressShared(text));
       done = index + text.length;
     }
     const rest = blocks.subarray(done);
@@ -62,6 +63,6 @@ export function writeArchive(file: string, entries: readonly CompressedEntry[]):
   return { sha256: hash.digest('hex'), bytes };
 }
 
-function compress(bytes: Uint8Array): Uint8Array {
-  return gzipSync(bytes, { level: 6, mtime: 0 });
+function compress(bytes: Uint8Array, level: 1 | 6 = 6): Uint8Array {
+  return gzipSync(bytes, { level, mtime: 0 });
 }
