@@ -13,11 +13,51 @@
 #   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
 #   --from FILE   restore this backup instead of this host's data, losing every change made since
 #   --identity FILE   the age private key for an encrypted backup
+#   --hold-promotions   the other servers may have kept running while host-1 was cut off from them
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   prepare_snapshot:
+#    1230   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]
+#    1235   etcdctl snapshot save $RUN_DIR/saving.db  [if no backup is restored]
+#   stage_restored_data:
+#    1072   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
+#     446   {chown,chmod,chcon} ... $RUN_DIR/half
+#   revive_swarm:  [if the Swarm has no leader]
+#    2541   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
+#    2526 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
+#   create_swarm:  [rarely, if this machine has no Swarm or no stack]
+#    3018   docker pull <image>  [if the image is not on this machine]
+#    2117   write <path>  (each other file of the backup that is missing here)
+#    3028 ! docker swarm init --advertise-addr <address>
+#    3034   docker node update --availability drain <node>
+#    3036   docker stack deploy --resolve-image never --compose-file - control-plane
+#    2313   docker service scale <service>=0
+#    2348   docker service update ... --constraint-add node.id==<node> control-plane_host-1
+#    2351 ! docker node demote <old node>
+#    2353 ! docker node rm --force <old node>
+#   stop_old_member:
+#    2662   docker service scale control-plane_host-1=0
+#    2684   docker kill <container>  (of control-plane_host-1)
+#    1230   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
+#    1235   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
+#   scale_down_hosts:
+#    2313   docker service scale {control-plane_host-2,control-plane_host-3}=0
+#   stop_database_containers:  [if the Swarm has no leader]
+#    2559   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1)
+#    2562   docker kill <container>  (once its Postgres has stopped)
+#   install_credentials:  [rarely, if this host has lost its credentials]
+#     415   mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
+#    1553   write {certificates,generated.config.json}  (from the backup)
+#    2117   write <path>  (each other file of the backup that is missing here)
+#   finish_preparation:
+#    2706   docker node update --availability active --label-add plan.recovery=<recovery> <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -44,6 +84,7 @@ readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
+readonly DOCKER_SOCKET='/var/run/docker.sock'
 readonly STACK='control-plane'
 readonly STACK_FILE=''
 readonly OWNER='reference'
@@ -85,9 +126,10 @@ readonly -A OPTION_SYNTAX=(
   ['--fenced']='HOST,HOST'
   ['--from']='FILE'
   ['--identity']='FILE'
+  ['--hold-promotions']=''
 )
 
-# ---- main: the preflight checks, then the steps. Every change goes through `run`.
+# ---- main: the preflight checks, then the steps.
 
 preflight() {
   require_this_machine
@@ -99,6 +141,7 @@ preflight() {
   require_quorum_lost
   require_usable_source
   require_fencing
+  assess_data_currency
   assess_swarm
 }
 
@@ -115,16 +158,20 @@ apply() {
   fi
   require_no_new_leader
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
+    # When: the Swarm has no leader
     step "1.3 Revive the Swarm with ${HOST} as its only manager" revive_swarm
   elif [[ "${SWARM_ACTION}" == 'create' ]]; then
+    # Rarely: this machine has no Swarm or no stack
     step "1.3 Create a new Swarm and deploy stack ${STACK}, scaled to 0" create_swarm
   fi
   step "1.3 Stop ${SERVICE}" stop_old_member
   step "1.3 Keep the other servers stopped: ${OTHER_SERVERS[*]}" scale_down_hosts "${OTHER_SERVERS[@]}"
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
+    # When: the Swarm has no leader
     step '1.3 Shut down Postgres on this host, before Docker kills it' stop_database_containers
   fi
   if [[ "${CREDENTIALS_DIR}" != "${DATA_DIR}" ]]; then
+    # Rarely: this host has lost its credentials
     step "1.3 Install ${HOST}'s certificates and configuration from the backup" install_credentials
   fi
   step '1.3 Mark the recovery as in progress, and write the checkpoint' finish_preparation
@@ -165,13 +212,47 @@ probe_api() {
   esac
 }
 
-require_api_certificates() {
-  local argument
-  for argument in "${API_TLS[@]}"; do
-    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
-      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
-    fi
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
   done
+  printf '%s\n' "${filled}"
 }
 
 # Records what phase 1 has verified, for phases 2 to 4. The file keeps the name that released bundles look for.
@@ -188,7 +269,18 @@ boot $(</proc/sys/kernel/random/boot_id)
 up ${uptime}
 data ${digest}
 survivors ${survivors}
+current ${IS_DATA_CURRENT}
 END
+}
+
+# Sets IS_DATA_CURRENT to yes if no failover can be missing from this host's data. That takes a member which has been
+# running since it last had a leader: one that has restarted serves no clients, and may have been away for any time.
+assess_data_currency() {
+  local has_leader
+  IS_DATA_CURRENT='no'
+  if [[ "${SOURCE}" != 'local' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
+  has_leader=$(probe_leader "${CLIENT_URL}")
+  if [[ "${has_leader}" == 'no' ]]; then IS_DATA_CURRENT='yes'; fi
 }
 
 # Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
@@ -320,6 +412,7 @@ set_aside() {
       target="${RUN_DIR}/attempt-${attempt}"
     done
     run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
     run mv -T -- "${name}" "${target}/${name}"
   done
 }
@@ -350,6 +443,7 @@ set_owner() {
   local directory="$1"
   local original
   original=$(get_original_data_dir)
+  # Change: {chown,chmod,chcon} ... ${directory}
   if [[ "${OWNER}" != 'reference' ]]; then
     run chown -R "${OWNER}" -- "${directory}"
   elif [[ -e "${original}" ]]; then
@@ -383,7 +477,7 @@ get_key_root() {
 get_stored_value() {
   local key="$1"
   local root
-  root=$(get_key_root) || return
+  root="${KEY_ROOT-$(get_key_root)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
@@ -503,8 +597,13 @@ is_listed() {
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
+  require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
   fi
@@ -766,6 +865,54 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
+# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
+# stopped member with intact data. `voters` is the member list that the server reports, or null.
+get_quorum_rule() {
+  cat <<'JQ'
+def quorum_size: length / 2 | floor + 1;
+def ids_in(states): map(select(.state | IN(states)).id);
+
+# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+# Counts the voters that can run, in the list that comes closest to a majority.
+def count_voters:
+  ids_in("running", "startable") as $can_run
+  | reported_voter_lists
+  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+    | .missing = .required - (.available | length))
+  | min_by(.missing);
+
+# `hosts` are the servers that the verdict is due to.
+def assess_quorum:
+  count_voters as $count
+  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+    else {verdict: "lost", hosts: $count.available} end
+  | . + ($count | {required, missing,
+      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+JQ
+}
+
+# Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
+assess_survey() {
+  local rule host result
+  rule=$(get_quorum_rule)
+  result=$(
+    for host in "${SERVERS[@]}"; do
+      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
+    done | jq -Rnr "${rule}"'
+      [inputs | split(" ") as [$id, $state, $voters]
+        | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+      | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"'
+  )
+  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
+}
+
 # Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
 require_quorum_lost() {
   local service_state stop_command fix
@@ -821,48 +968,26 @@ require_no_leader() {
     sleep 2 # a server may be starting or stopping right now
     survey_servers "$@"
   fi
-  for host in "$@"; do
-    if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
-    if has_marker id; then
-      die 78 "${host} has a leader: continuing would cause split brain" \
-        "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
-    fi
+  assess_survey
+  host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+    die 78 "${host} has a leader: continuing would cause split brain" \
+      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
+  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
     die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down. If ${host} was recovered, run the recover.sh of its bundle here"
-  done
-  for host in "$@"; do
-    if [[ "${STATE_OF["${host}"]}" == 'unknown' ]]; then
-      die 75 "${host} accepts connections but does not answer, so it may have a leader" \
-        "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
-    fi
-  done
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --gone HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
+    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+  fi
 }
 
-# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+# Exits unless too few of the surveyed servers can run to elect a leader.
 require_no_majority() {
   local fix="$1"
-  local voters
-  local -a lists=()
-  for voters in "${VOTERS_OF[@]}"; do
-    if [[ -n "${voters}" ]]; then lists+=("${voters}"); fi
-  done
-  for voters in "${lists[@]:-${SERVERS[*]}}"; do require_minority_of "${voters}" "${fix}"; done
-}
-
-# Counts the voters in a list that can run, and sets TALLY.
-require_minority_of() {
-  local list="$1" fix="$2"
-  local voter quorum
-  local -a members available=()
-  IFS=', ' read -ra members <<<"${list}"
-  for voter in "${members[@]}"; do
-    if [[ "${voter}" == '(unstarted)' ]]; then continue; fi
-    require_known_server "${voter}"
-    if is_one_of "${STATE_OF["${voter}"]:-}" running startable; then available+=("${voter}"); fi
-  done
-  quorum=$((${#members[@]} / 2 + 1))
-  TALLY="${#available[@]} of ${#members[@]} voting members can run, ${quorum} required"
-  if ((${#available[@]} >= quorum)); then die 78 "${available[*]} can elect a leader: ${TALLY}" "${fix}"; fi
+  assess_survey
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
 # A server that this bundle does not know cannot be probed, fenced or kept stopped.
@@ -944,6 +1069,7 @@ stage_restored_data() {
   local -a restore_options=("$@")
   local staging="${RUN_DIR}/half"
   run rm -rf -- "${staging:?}"
+  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db ... --initial-cluster ${HOST}=${PEER_URL} ... $*
   restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
   set_owner "${staging}"
   run find "${staging}" -exec sync -- '{}' +
@@ -1033,7 +1159,7 @@ require_no_partial_rollback() {
 # What another recovery has set aside here may be the only complete data.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
-  for directory in plan-recovery/*; do
+  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
     if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
     host=$(get_host_of_recovery "${directory##*/}")
     if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
@@ -1080,7 +1206,7 @@ begin_run() {
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*; do
+  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi
@@ -1101,10 +1227,12 @@ salvage_snapshot() {
   local file="$1"
   local copy="${RUN_DIR}/copy"
   copy_idle_data "${copy}"
+  # Change: etcd --data-dir ${copy} ... --force-new-cluster ... (on a copy of etcd/, on loopback only)
   until start_temporary_etcd "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; do
     skip_newest_raft_snapshot "${copy}"
   done
   if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
+  # Change: etcdctl snapshot save ${file}
   run etcdctl_within "${DEADLINE_TRANSFER}" snapshot save "${file}"
   stop_temporary_etcd
   run rm -rf -- "${copy:?}"
@@ -1174,19 +1302,25 @@ refresh_stale_snapshot() {
   if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
   if revision=$(get_snapshot_revision etcd/member/snap/db) && ((revision <= $(<"${RUN_DIR}/revision"))); then return; fi
   info 'etcd/ has changed since it was copied: saving the snapshot again'
+  # Rarely: etcd/ has changed since it was copied
   prepare_snapshot
 }
 
 # The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
+  local version
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
-  require_api_certificates
+  require_valid_api_certificates
   require_renamable_data
   require_free_loopback_ports
   require_service_as_planned
+  if [[ -e "${SCRATCH}/backup/running.json" ]]; then
+    version=$(get_installed_version)
+    require_version_of_backup 'this machine' "${version}"
+  fi
 }
 
 # Decides what to restore, given the inventory's choice. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
@@ -1204,6 +1338,8 @@ select_source() {
     SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
   elif has_marker id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
     SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
+  elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_responding "${planned_file}"; then
+    warn "${planned_file} is left out, because its file system does not respond"
   elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
     require_checksum "${planned_file}" "${planned_sha256}"
@@ -1259,6 +1395,7 @@ require_restored_data_unused() {
 require_checksum() {
   local file="$1" expected="$2"
   local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
+  require_responding "${file}" "${fix}"
   if [[ ! -f "${file}" ]]; then die 78 "${file} does not exist" "${fix}"; fi
   if [[ -z "${expected}" ]]; then return; fi
   actual=$(sha256sum <"${file}" | cut -d ' ' -f 1)
@@ -1283,7 +1420,7 @@ load_backup() {
     die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
-    CREDENTIALS_DIR="${directory}"
+    CREDENTIALS_DIR="${directory}" ARCHIVE_DIR="${directory}"
   elif [[ ! -e generated.config.json ]]; then
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
       "use a backup archive of ${HOST}${backup_host:+, or restore this one on a machine with the address of ${backup_host}}"
@@ -1291,7 +1428,7 @@ load_backup() {
 }
 
 require_usable_source() {
-  if [[ -n "${BACKUP_FILE}" ]]; then require_free_space "${BACKUP_FILE}" 2; fi
+  if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
   if [[ "${SOURCE}" == 'backup' ]]; then
     require_highest_revision "${BACKUP_REVISION}"
     require_backup_voters_fenced
@@ -1303,6 +1440,14 @@ require_usable_source() {
       require_highest_revision "${REVISION_OF["${HOST}"]}"
     fi
   fi
+}
+
+# Requires room for the snapshot and the restored data, which can be many times the size of a compressed backup.
+require_room_to_restore() {
+  local file_size snapshot_size
+  file_size=$(stat -L -c %s -- "${BACKUP_FILE}")
+  snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
+  require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
 }
 
 # Either the bundle or the backup is out of date, and no member is left to say which.
@@ -1339,8 +1484,14 @@ report_backup_loss() {
 # Exits because this host's data cannot be used, and lists the other sources.
 die_with_backups() {
   local problem="$1"
-  local backups revision created path age best=''
+  local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
   backups=$(list_backups)
+  # Without its log, the database lacks at most the last few changes, so it is usually newer than any backup.
+  if database_revision=$(get_intact_database_revision); then
+    info "Database file: revision ${database_revision}, intact: ${database}"
+    revision="${backups%%$'\t'*}"
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then printf -v best '%q' "${database}"; fi
+  fi
   while IFS=$'\t' read -r revision created path; do
     if [[ -z "${path}" ]]; then continue; fi
     age=$(get_age "${created}")
@@ -1354,6 +1505,14 @@ die_with_backups() {
   die 78 "${problem}" "restore a backup: bash recover.sh --from ${best:-FILE}"
 }
 
+# Prints the revision of this host's database file, or fails unless it is idle, consistent and of this cluster.
+get_intact_database_revision() {
+  local database='etcd/member/snap/db' fingerprint
+  [[ -f "${database}" ]] && flock --shared --nonblock "${database}" true || return
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
+  get_snapshot_facts "${database}" | jq -ne --arg ca "${fingerprint}" 'input | select(.ca == $ca).revision'
+} 2>/dev/null
+
 # Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
 prepare_snapshot() {
   local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision=''
@@ -1361,12 +1520,13 @@ prepare_snapshot() {
   remove_working_copies
   run mkdir -p -- "${RUN_DIR}"
   if [[ "${SOURCE}" == 'local' ]]; then
+    # When: no backup is restored
     salvage_snapshot "${candidate}"
     if ! revision=$(get_snapshot_revision "${candidate}"); then die_with_backups 'the snapshot of etcd/ is damaged'; fi
   fi
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"
-    run extract_snapshot "${BACKUP_FILE}" "${candidate}"
+    run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
   require_highest_revision "${revision}"
@@ -1390,27 +1550,15 @@ install_credentials() {
     archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
     if installed=$(get_checksums "${name}") && [[ "${installed}" == "${archived}" ]]; then continue; fi
     set_aside "${name}"
+    # Change: write ${name} (from the backup)
     copy_atomically "${CREDENTIALS_DIR}/${name}" "${name}"
   done
-  install_missing_files "${CREDENTIALS_DIR}/files"
+  install_archived_files
 }
 
 get_checksums() {
   local path="$1"
   find "${path}" -type f -exec sha256sum -- '{}' + 2>/dev/null | sort
-}
-
-# Copies the files of a tree to the same paths below /, unless they exist.
-install_missing_files() {
-  local tree="$1"
-  local paths path
-  if [[ ! -d "${tree}" ]]; then return; fi
-  paths=$(find "${tree}" -type f -printf '/%P\n')
-  while IFS= read -r path; do
-    if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
-    run install -D -m 600 -- "${tree}${path}" "${path}"
-    info "Installed ${path} from the backup"
-  done <<<"${paths}"
 }
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
@@ -1453,9 +1601,12 @@ poll_until() {
 # Like poll_until, but exits when the time is up.
 wait_for() {
   local limit="$1" subject="$2"
-  if ! poll_until "$@"; then
-    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
-  fi
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
 # Prints how long ago a Unix time was, such as "3 h 12 min".
@@ -1528,6 +1679,41 @@ require_etcd_tools() {
   done
 }
 
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+require_gnu_tar() {
+  local version
+  require_commands tar
+  version=$(tar --version 2>&1) || true
+  if [[ "${version}" != *'GNU tar'* ]]; then
+    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
+  fi
+  require_version 1.29 tar --version
+}
+
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
 list_archives() {
@@ -1543,6 +1729,10 @@ list_archives() {
 list_backup_files() {
   local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
   local -a newer=() older=()
+  if ! is_responding "${directory}"; then
+    warn "the backups in ${directory} are left out, because its file system does not respond"
+    return 0
+  fi
   if [[ ! -d "${directory}" ]]; then return 0; fi
   archives=$(list_archives)
   snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
@@ -1567,39 +1757,17 @@ list_backups() {
       revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
       created=$(stat -L -c %Y -- "${file}") || created=''
     else
-      summary=$(tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') || summary=''
+      summary=$(timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
+        || summary=''
       read -r revision created <<<"${summary}"
     fi
     printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
   done <<<"${files}" 2>/dev/null
 }
 
-# Prints "encrypted", "archive" or "snapshot". The content decides, because files get renamed in transit.
-get_backup_format() {
-  local file="$1" magic
-  magic=$(head -c 18 -- "${file}" | tr -d '\0')
-  case "${magic}" in
-    age-encryption.org) echo encrypted ;;
-    manifest.json) echo archive ;;
-    *) echo snapshot ;;
-  esac
-}
-
 # Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
 hash_stream() {
   openssl dgst -sha256 -r | cut -d ' ' -f 1
-}
-
-# Writes the etcd snapshot in an archive to standard output.
-stream_snapshot() {
-  local file="$1" format="$2"
-  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
-  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
-  if [[ "${format}" == 'encrypted' ]]; then
-    age --decrypt --identity "${OPTIONS[--identity]}" <"${file}" | "${extract[@]}"
-  else
-    "${extract[@]}" <"${file}"
-  fi
 }
 
 # Exits because a backup is unusable.
@@ -1659,29 +1827,6 @@ open_snapshot() {
     <<<"${facts}" >"${directory}/manifest.json"
 }
 
-# Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.
-read_archive_head() {
-  local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
-  if [[ "${format}" == 'archive' ]]; then
-    size=$(stat -L -c %s -- "${file}")
-    if ((size % 10240 != 0)); then reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'; fi
-    head -c 16M -- "${file}" >"${target}"
-    return
-  fi
-  if [[ -z "${identity}" ]]; then
-    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
-  fi
-  if [[ ! -f "${identity}" ]]; then die 64 "key file ${identity} not found" 'correct the path after --identity'; fi
-  type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
-    'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
-  # age also fails when head stops reading, so its exit status means nothing here.
-  error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
-  if [[ ! -s "${target}" ]]; then
-    die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
-      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
-  fi
-}
-
 # Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
 unpack_manifest() {
   local file="$1" archive_head="$2" directory="$3" format cluster
@@ -1700,12 +1845,16 @@ unpack_manifest() {
   fi
 }
 
-# Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
+# Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
 open_archive() {
-  local file="$1" format="$2" directory="$3" checksums expected actual
+  local file="$1" directory="$2" checksums size
   local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
-  type -P tar >/dev/null || die 69 'tar is not installed' 'install tar'
-  read_archive_head "${file}" "${format}" "${archive_head}"
+  require_gnu_tar
+  read_archive_head "${file}" "${directory}"
+  size=$(stat -L -c %s -- "${file}")
+  if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
+    reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
+  fi
   unpack_manifest "${file}" "${archive_head}" "${directory}"
 
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
@@ -1716,9 +1865,30 @@ open_archive() {
   fi
   rm -- "${archive_head}"
 
-  expected=$(jq -r '.files."snapshot.db"' "${manifest}")
-  actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
+  # With --apply, extract_snapshot verifies the snapshot before anything is stopped. A large one is not read twice.
+  size=$(jq '.size // 0' "${manifest}")
+  if [[ -z "${OPTIONS[--apply]:-}" ]] || ((size < 16 * 1024 * 1024)); then
+    verify_archived_snapshot "${file}" "${directory}"
+  fi
+}
+
+is_plain_archive() {
+  local directory="$1"
+  [[ -z "$(<"${directory}/decoders")" ]]
+}
+
+verify_archived_snapshot() {
+  local file="$1" directory="$2"
+  local checksum
+  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
     || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  require_snapshot_checksum "${file}" "${directory}" "${checksum}"
+}
+
+require_snapshot_checksum() {
+  local file="$1" directory="$2" actual="$3"
+  local expected
+  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json")
   if [[ "${actual}" != "${expected}" ]]; then
     reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
   fi
@@ -1728,13 +1898,15 @@ open_archive() {
 # archive, certificates and configuration.
 open_backup() {
   local file="$1" directory="$2" format version ca
+  require_responding "${file}" 'start its server, or use another copy of the backup'
+  if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
   if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
   mkdir -p -- "${directory}"
   format=$(get_backup_format "${file}")
   if [[ "${format}" == 'snapshot' ]]; then
     open_snapshot "${file}" "${directory}"
   else
-    open_archive "${file}" "${format}" "${directory}"
+    open_archive "${file}" "${directory}"
   fi
   version=$(jq -r .storageVersion "${directory}/manifest.json")
   if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
@@ -1746,22 +1918,309 @@ open_backup() {
   fi
 }
 
-# Writes the etcd snapshot of a backup that open_backup has verified.
+# Writes the verified etcd snapshot of a backup that has been opened in a directory.
 extract_snapshot() {
-  local file="$1" target="$2" format
-  format=$(get_backup_format "${file}")
-  if [[ "${format}" == 'snapshot' ]]; then
+  local file="$1" directory="$2" target="$3"
+  local extraction checksum
+  if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
     cp -T --reflink=auto -- "${file}" "${target}"
+  elif is_plain_archive "${directory}"; then # two readers at once are faster, unless each has to decode
+    stream_snapshot "${file}" "${directory}" >"${target}" &
+    extraction="$!"
+    verify_archived_snapshot "${file}" "${directory}"
+    wait "${extraction}"
   else
-    stream_snapshot "${file}" "${format}" >"${target}"
+    stream_snapshot "${file}" "${directory}" >"${target}" \
+      || reject_backup "${file}" "is truncated or damaged, or cannot be extracted: $(<"${SCRATCH}/output")"
+    checksum=$(hash_stream <"${target}")
+    require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi
 }
 
-# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
-# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
+filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
+
+# Prints the paths of the API's TLS files in a Control Plane configuration file.
+list_configured_files() {
+  local config="$1"
+  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
+}
+
+# Prints archive, snapshot, or the program that decodes the file.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n')
+  case "${magic}" in
+    6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
+    6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG
+    1f8b*) echo 'gzip' ;;
+    28b52ffd*) echo 'zstd' ;;
+    fd377a585a*) echo 'xz' ;;
+    425a68*) echo 'bzip2' ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Copies the key that --identity names into memory, because a pipe can be read only once.
+load_identity() {
+  local identity="${OPTIONS[--identity]:-}"
+  if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
+  read_identity "${identity}" >"${SCRATCH}/identity"
+  if [[ ! -s "${SCRATCH}/identity" ]]; then
+    die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
+  fi
+}
+
+read_identity() {
+  local identity="$1"
+  local key=''
+  if [[ "${identity}" == '-' && -t 0 ]]; then
+    info 'Paste the age private key:'
+    read -rs key || true
+    printf '%s' "${key}"
+  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
+    cat -- "${identity}"
+  else
+    die 64 "key file ${identity} not found" \
+      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
+  fi
+}
+
+require_decoder() {
+  local file="$1" decoder="$2"
+  if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
+    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  elif ! type -P "${decoder}" >/dev/null; then
+    die 69 "${decoder} is not installed, and is needed to read ${file}" \
+      "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
+  elif [[ "${decoder}" == 'age' ]]; then
+    load_identity
+  fi
+}
+
+# Passes standard input through the given decoders, outermost first.
+decode_backup() {
+  local decoder="$1"
+  if (($# > 1)); then
+    decode_backup "${decoder}" | decode_backup "${@:2}"
+  elif [[ "${decoder}" == 'age' ]]; then
+    age --decrypt --identity "${SCRATCH}/identity"
+  else
+    "${decoder}" -dc
+  fi
+}
+
+# Writes the first 16 MiB of the decoded archive, which hold everything except the snapshot, to head.tar in a
+# directory, and the decoders that it took to "decoders".
+read_archive_head() {
+  local file="$1" directory="$2"
+  local format error
+  local -a decoders=()
+  head -c 16M -- "${file}" >"${directory}/head.tar"
+  while format=$(get_backup_format "${directory}/head.tar") && [[ "${format}" != 'archive' ]]; do
+    if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
+      die 78 "${file} is not a backup archive, even after ${decoders[*]}" \
+        "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
+    fi
+    require_decoder "${file}" "${format}"
+    decoders+=("${format}")
+    # A decoder also fails when head stops reading, so its exit status means nothing here.
+    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || true
+    if [[ -s "${directory}/head.tar" ]]; then continue; fi
+    if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
+    die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
+      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+  done
+  echo "${decoders[*]}" >"${directory}/decoders"
+}
+
+# Writes the etcd snapshot to standard output, from an archive that has been opened in a directory.
+stream_snapshot() {
+  local file="$1" directory="$2"
+  local -a decoders
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  read -ra decoders <"${directory}/decoders"
+  if ((${#decoders[@]} > 0)); then
+    decode_backup "${decoders[@]}" <"${file}" | "${extract[@]}"
+  else
+    "${extract[@]}" <"${file}"
+  fi
+}
+
+is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
+
+# Prints where a file can be read before anything is installed, or fails.
+locate_file() {
+  local path="$1"
+  local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
+  if ! is_new_machine_view && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
+    printf '%s\n' "${path}"
+  elif [[ -e "${archived}" ]]; then
+    printf '%s\n' "${archived}"
+  else
+    return 1
+  fi
+}
+
+require_file() {
+  local path="$1" user="$2"
+  if locate_file "${path}" >/dev/null; then return; fi
+  if is_new_machine_view; then fail_rehearsal "does not contain ${path}, which ${user} needs"; fi
+  die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
+}
+
+# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
+# snapshots and archives of earlier releases have none.
+get_recorded() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# Without them the API would not start, or would refuse the scripts in phase 4, when the databases are already down.
+require_valid_api_certificates() {
+  local paths path file
+  paths=$(
+    printf '%s\n' "${API_TLS[@]}"
+    if [[ -n "${ARCHIVE_DIR:-}" ]]; then get_recorded '.tlsFiles[]'; fi
+    list_tls_files 2>/dev/null || true # a new machine has no service to ask
+  )
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then continue; fi
+    require_file "${path}" 'the API'
+    file=$(locate_file "${path}")
+    if has_expired_certificate "${file}"; then
+      die 78 "the API certificate ${path} has expired" \
+        "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
+    fi
+  done <<<"${paths}"
+}
+
+# A bundle of several CAs stays usable when some of them have expired.
+has_expired_certificate() {
+  local file="$1"
+  local count text
+  count=$(grep -c 'BEGIN CERTIFICATE' -- "${file}") || return
+  text=$(openssl x509 -noout -text -in "${file}" 2>/dev/null) || return
+  if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
+  ! openssl x509 -noout -checkend 0 -in "${file}" >/dev/null
+}
+
+# Installs the opened archive's files and mounted directories, except for those that this machine has.
+install_archived_files() {
+  local paths path
+  if [[ -z "${ARCHIVE_DIR:-}" ]]; then return; fi
+  paths=$(find "${ARCHIVE_DIR}/files" -type f -printf '/%P\n' 2>/dev/null) || paths=''
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
+    # Change: write <path> (each other file of the backup that is missing here)
+    run install -D -m 600 -- "${ARCHIVE_DIR}/files${path}" "${path}"
+    info "Installed ${path} from the backup"
+  done <<<"${paths}"
+  paths=$(get_recorded '.directories[]')
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -e "${path}" ]]; then continue; fi
+    run mkdir -p -- "${path}"
+    warn "${SERVICE} mounts ${path}, which was missing here and has been created empty"
+  done <<<"${paths}"
+}
+
+fail_rehearsal() {
+  local problem="$1"
+  die 78 "${BACKUP_FILE} ${problem}" "run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
+}
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+require_responding() {
+  local path="$1" fix="$2"
+  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
+}
+
+# Prints a number that orders minor releases, or 0 for a development build.
+get_release_number() {
+  local version="$1"
+  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
+    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
+  else
+    echo 0
+  fi
+}
+
+# Refuses a Control Plane of an older release than the one that wrote the data, and warns about any other difference.
+require_compatible_version() {
+  local subject="$1" actual="$2" origin="$3" expected="$4"
+  local actual_number expected_number
+  actual_number=$(get_release_number "${actual}")
+  expected_number=$(get_release_number "${expected}")
+  if ((expected_number == 0 || actual_number == expected_number)); then
+    return
+  elif ((actual_number == 0)); then
+    warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
+  elif ((actual_number > expected_number)); then
+    warn "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
+  else
+    die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
+      "change it to ${expected}, then run this script again"
+  fi
+}
+
+require_version_of_backup() {
+  local subject="$1" actual="$2"
+  local expected
+  expected=$(get_recorded .version)
+  if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
+}
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
+inspect_own_container() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
+}
+
+# Prints where the API's TLS files are on this host.
+list_tls_files() {
+  local container mounts config
+  container=$(inspect_own_container) || return
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  config=$(get_config_path "${container}")
+  {
+    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
+    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
+  } | map_container_paths "${mounts}"
+}
+
+# Prints the version that this host's service runs, or nothing if it has no container.
+get_installed_version() {
+  local image
+  image=$(get_latest_container | jq -r '.Config.Image // empty')
+  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now reported=''
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
@@ -1775,6 +2234,9 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
@@ -1848,6 +2310,7 @@ scale_down_hosts() {
   local -a scales=()
   deployed=$(get_deployed_hosts "$@")
   for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
+  # Change: docker service scale ${SERVICE_OF[$@]}=0
   if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
 }
 
@@ -1882,10 +2345,54 @@ pin_service() {
       changes+=(--constraint-rm "${constraint}")
     fi
   done <<<"${constraints}"
+  # Change: docker service update ... --constraint-add node.id==<node> ${service}
   run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
   if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
+    # Irreversible: docker node demote <old node>
     run docker_once node demote "${old_node}" || true
+    # Irreversible: docker node rm --force <old node>
     run docker_once node rm --force "${old_node}" || true
+  fi
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
   fi
 }
 
@@ -1934,25 +2441,38 @@ require_swarm_manager() {
   esac
 }
 
-# Counts the managers, because for half a minute after losing quorum Docker answers as if it had a leader.
 get_swarm_action() {
-  local listing reachable leader
+  local counts reachable others leader
+  counts=$(count_other_managers)
+  read -r reachable others <<<"${counts}"
+  if ((others == 0)); then
+    leader=$(probe_swarm_leader)
+    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
+  elif ! is_manager_majority "${reachable}" "${others}"; then
+    echo revive
+  else
+    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
+      elected probe_swarm_leader
+    echo keep
+  fi
+}
+
+# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
+# half a minute after losing quorum, it answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
   local -a other_managers
   # shellcheck disable=SC2016  # a jq variable
   listing=$(get_docker_info '.Swarm | .NodeID as $own
     | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
   read -ra other_managers <<<"${listing}"
   reachable=$(get_listening 2 "${other_managers[@]}" | wc -l)
-  if ((${#other_managers[@]} == 0)); then
-    leader=$(probe_swarm_leader)
-    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
-  elif ((2 * (reachable + 1) <= ${#other_managers[@]} + 1)); then
-    echo revive
-  else
-    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${#other_managers[@]} other managers up" \
-      elected probe_swarm_leader
-    echo keep
-  fi
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
 }
 
 # Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
@@ -2003,6 +2523,7 @@ revive_swarm() {
   mapfile -t settings <<<"${listing}"
   close_manager_connections "${docker_root}"
   # A revival that timed out may still take effect, and a second one would restart the containers again.
+  # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
     warn "docker swarm init did not succeed: $(tail -n 1 -- "${SCRATCH}/output")"
   fi
@@ -2017,6 +2538,7 @@ close_manager_connections() {
   local port
   port=$(jq -r '.ListenAddr // "" | (capture(":(?<port>[1-9][0-9]*)$").port // 2377)' \
     "${docker_root}/swarm/docker-state.json")
+  # Change: ss --kill --tcp state established ... (connections to the Swarm's manager port)
   run ss --kill --tcp state established "sport = :${port}" || true
 }
 
@@ -2034,8 +2556,10 @@ stop_database_containers() (
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
+  # Change: docker exec ... <container> sh -c pg_ctl stop --mode fast ... (each Postgres on ${HOST})
   run with_timeout 4 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
     sh -c 'pg_ctl stop --mode fast --timeout 2; pg_ctl status' || status=$?
+  # Change: docker kill <container> (once its Postgres has stopped)
   if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
 }
 
@@ -2080,20 +2604,47 @@ get_stop_command() {
 
 get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
-# Requires the inventory's data directory and API port: on other ports, a healthy cluster looks like a lost one.
+# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
 require_service_as_planned() {
-  local container sources port
-  local fix='correct the inventory, and compile again'
+  local container sources environment config
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then return; fi
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
   if ! has_data_dir_among "${sources}"; then
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
-  port=$(jq -r '.Config.Env[] | capture("^PGEDGE_HTTP__PORT=(?<port>.*)").port' <<<"${container}")
-  if [[ -n "${port}" && "${port}" != "${API_URL##*:}" ]]; then
-    die 78 "${SERVICE} serves its API on port ${port}, not ${API_URL##*:}" "${fix}"
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
   fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local mounts
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}" \
+    | map_container_paths "${mounts}"
 }
 
 has_data_dir_among() {
@@ -2108,6 +2659,7 @@ has_data_dir_among() {
 
 # Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
 stop_service() {
+  # Change: docker service scale ${SERVICE}=0
   run docker_retry service scale --detach "${SERVICE}=0"
   wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
   kill_containers
@@ -2129,6 +2681,7 @@ cancel_tasks() {
 kill_containers() {
   local containers id
   containers=$(get_containers)
+  # Change: docker kill <container> (of ${SERVICE})
   for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
 }
@@ -2150,7 +2703,279 @@ probe_remote_hold() {
 set_recovery_mark() {
   local node
   node=$(get_docker_info .Swarm.NodeID)
+  # Change: docker node update --availability active --label-add plan.recovery=<recovery> <node>
   run docker_retry node update --availability active --label-add "plan.recovery=${RUN_DIR##*/}" "${node}"
+}
+
+require_deployable_stack() {
+  local file="$1"
+  local fix stack service services paths path environment
+  path=$(get_stack_file)
+  fix="save a corrected stack file as ${path}, then run this script again"
+  if is_new_machine_view; then fix="correct ${path}, take a backup, then run this script again"; fi
+  if grep -qE '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"; then
+    die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
+  fi
+  stack=$(read_stack_file "${file}")
+  service=$(get_own_stack_path)
+  services=$(cut -f 1 <<<"${stack}" | sed -n 's,^\(/services/[^/]*\)/.*,\1,p')
+  if [[ -n "${services}" ]] && ! is_listed "${service}" "${services}"; then
+    die 78 "the stack file has no service ${service##*/}" "${fix}"
+  fi
+
+  paths=$(list_stack_files "${stack}")
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
+  done <<<"${paths}"
+  require_valid_stack_syntax "${file}" "${paths}" "${fix}"
+  require_external_objects "${stack}"
+  require_mount_sources "${stack}"
+  environment=$(list_stack_environment "${stack}")
+  require_planned_environment "${environment}" "${fix}"
+  require_stack_image "${stack}"
+}
+
+# Docker can check a stack file since release 23, but only if the files that it names are installed.
+require_valid_stack_syntax() {
+  local file="$1" paths="$2" fix="$3"
+  local deployed path error status=0 unknown_flag=125
+  deployed=$(get_stack_file)
+  while IFS= read -r path; do
+    if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
+  done <<<"${paths}"
+  deployed=$(get_existing_parent "${deployed%/*}")
+  error=$(cd -- "${deployed}" && add_stack_version "${file}" \
+    | docker_once stack config --compose-file - 2>&1 >/dev/null) || status="$?"
+  if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
+}
+
+# They are stored in the Swarm, and are lost with it.
+require_external_objects() {
+  local stack="$1"
+  local objects kind name
+  objects=$(list_external_objects "${stack}")
+  while read -r kind name; do
+    if [[ -z "${kind}" ]]; then continue; fi
+    if is_new_machine_view || ! docker_once "${kind}" inspect "${name}" >/dev/null 2>&1; then
+      die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
+        "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
+    fi
+  done <<<"${objects}"
+}
+
+# Swarm rejects a task whose bind mount has no source.
+require_mount_sources() {
+  local stack="$1"
+  local paths path directories
+  paths=$(list_stack_mounts "${stack}")
+  directories=$(get_recorded '.directories[]')
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
+      continue
+    elif [[ -n "${ARCHIVE_DIR:-}" ]] && grep -qxF -- "${path}" <<<"${directories}"; then
+      continue
+    elif [[ -e "${path}" ]]; then
+      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
+    else
+      require_file "${path}" "${SERVICE}"
+    fi
+  done <<<"${paths}"
+}
+
+require_planned_environment() {
+  local environment="$1" fix="$2"
+  local host_id running changed
+  host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # Swarm fills in templates
+    die 78 "the stack file starts ${HOST} as ${host_id}" "${fix}"
+  fi
+  require_planned_ports 'the stack file' "${environment}" ''
+
+  # A hold sets the etcd mode. Values are not shown, because they may be passwords.
+  running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
+  if [[ -z "${ARCHIVE_DIR:-}" || -z "${running}" ]]; then return; fi
+  if changed=$(grep -vxFf <(printf '%s\n' "${environment}") <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
+    warn "the stack file does not set ${changed} as in the Control Plane that was running"
+  fi
+}
+
+# Prints the tag of an image reference.
+get_image_tag() {
+  local name="${1%@*}"
+  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
+}
+
+# Sets IMAGE_TO_PULL if the image has to come from a registry.
+require_stack_image() {
+  local stack="$1"
+  local service image running tag
+  service=$(get_own_stack_path)
+  image=$(get_stack_values "${stack}" "${service}/image" | tail -n 1)
+  if [[ -z "${image}" ]]; then return; fi
+  running=$(get_recorded .image)
+  if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
+    tag=$(get_image_tag "${image}")
+    require_version_of_backup 'the stack file' "${tag}"
+  fi
+
+  if ! is_new_machine_view && has_image "${image}"; then
+    return
+  elif is_in_registry "${image}"; then
+    IMAGE_TO_PULL="${image}"
+  elif has_image "${image}"; then
+    warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
+  else
+    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
+      "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
+  fi
+}
+
+has_image() {
+  local image="$1"
+  docker_once image inspect "${image}" >/dev/null 2>&1
+}
+
+# The daemon asks, because it has the proxy and the registry settings that a pull would use.
+is_in_registry() {
+  local image="$1"
+  http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
+}
+
+# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
+# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
+read_stack_file() {
+  local file="$1"
+  awk '
+    function get_path(   level, path) {
+      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
+      return path
+    }
+    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
+    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
+    function is_overridden(entry) { return merged[entry] in explicit }
+    function add_alias(anchor,   last, entry, tail, parts) {
+      last = count
+      for (entry = 1; entry <= last; entry++) {
+        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
+        tail = substr(paths[entry], length(anchor) + 1)
+        split(tail, parts, "/")
+        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
+      }
+    }
+    function add_key(key) {
+      while (!flow && depth && columns[depth] >= column) depth--
+      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
+    }
+    function take_scalar(   text) {
+      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
+      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
+      else {
+        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
+        text = take(RSTART > 1 ? RSTART - 1 : 1)
+        sub(/[ \t]+$/, "", text)
+        return text
+      }
+      return substr(text, 2, length(text) - 2)
+    }
+    function interpolate(text,   result, found) {
+      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
+        found = substr(text, RSTART + 1, RLENGTH - 1)
+        result = result substr(text, 1, RSTART - 1)
+        text = substr(text, RSTART + RLENGTH)
+        if (found == "$") result = result found
+        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
+      }
+      return result text
+    }
+
+    { sub(/\r$/, ""); rest = $0 }
+    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
+    {
+      text_column = 0
+      while (match(rest, /[^ \t]/)) {
+        take(RSTART - 1)
+        column = length($0) - length(rest) + 1
+        if (rest ~ /^#/) next
+        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
+        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
+        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
+        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
+        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
+        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
+        else {
+          scalar = take_scalar()
+          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
+        }
+      }
+    }
+    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
+  ' "${file}"
+}
+
+# Prints the values at the paths that match an extended regular expression.
+get_stack_values() {
+  local stack="$1" pattern="$2"
+  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
+}
+
+get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
+
+# Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
+resolve_stack_paths() {
+  local file path
+  file=$(get_stack_file)
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then path="${file%/*}/${path}"; fi
+    realpath --canonicalize-missing --no-symlinks -- "${path}"
+  done
+}
+
+# Prints the files without which "docker stack deploy" fails.
+list_stack_files() {
+  local stack="$1"
+  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
+}
+
+# Prints the paths on the host that this host's service mounts. Other sources are named volumes.
+list_stack_mounts() {
+  local stack="$1"
+  local service
+  service=$(get_own_stack_path)
+  {
+    get_stack_values "${stack}" "${service}/volumes" | sed -n 's/:.*//p'
+    get_stack_values "${stack}" "${service}/volumes/source"
+  } | sed -n '/^[./]/p' | resolve_stack_paths
+}
+
+# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
+list_external_objects() {
+  local stack="$1"
+  awk -F '\t' '
+    { split($1, key, "/"); object = key[2] " " key[3] }
+    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
+    key[2] !~ /^(secrets|configs|networks)$/ { next }
+    key[4] == "external" && $2 != "false" { external[object] = key[3] }
+    key[4] == "name" || key[5] == "name" { names[object] = $2 }
+    END {
+      for (object in external) {
+        name = (object in names) ? names[object] : external[object]
+        if (object in used) print substr(object, 1, index(object, " ") - 2), name
+      }
+    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
+}
+
+# Prints NAME=VALUE for the variables of this host's service. Of two with the same name, the later one counts.
+list_stack_environment() {
+  local stack="$1"
+  local service paths path file
+  service=$(get_own_stack_path)
+  paths=$(get_stack_values "${stack}" "${service}/env_file" | resolve_stack_paths)
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]] && file=$(locate_file "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
+  done <<<"${paths}"
+  awk -F '\t' -v path="${service}/environment" '
+    $1 == path { print $2 }
+    index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
 }
 
 require_stack_source() {
@@ -2160,26 +2985,26 @@ require_stack_source() {
   find_stack_source "${file}"
   if [[ ! -s "${STACK_SOURCE}" ]]; then
     die 78 "${reason}, and there is no stack file to deploy" "copy it to ${file}, then run this script again"
-  elif grep -qE '^[^#]*[^$#][$](\{\w+\}|[A-Za-z_])' -- "${STACK_SOURCE}"; then
-    die 78 'the stack file uses environment variables, which this script does not inherit' \
-      "save it with their values as ${file}, then run this script again"
   fi
+  require_deployable_stack "${STACK_SOURCE}"
 }
 
-# Sets STACK_SOURCE to the stack file on this machine, or else the one in the restored or the latest backup.
+# Sets STACK_SOURCE to the stack file on this machine, or else the one in the restored backup, or else the one in the
+# latest archive that has any.
 find_stack_source() {
   local file="$1"
-  local backups latest
+  local backups backup
   for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
     if [[ -s "${STACK_SOURCE}" ]]; then return; fi
   done
-  backups=$(list_backups)
-  IFS=$'\t' read -r _ _ latest <<<"${backups}"
-  if [[ "${latest}" == *.tar ]]; then
-    mkdir -- "${SCRATCH}/latest"
-    open_backup "${latest}" "${SCRATCH}/latest"
-    STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
-  fi
+  backups=$(list_backup_files)
+  while IFS= read -r backup; do
+    if [[ "${backup}" == *.tar ]] && tar -xOf "${backup}" --occurrence stack.yaml >/dev/null 2>&1; then
+      open_backup "${backup}" "${SCRATCH}/latest"
+      STACK_SOURCE="${SCRATCH}/latest/stack.yaml" ARCHIVE_DIR="${ARCHIVE_DIR:-${SCRATCH}/latest}"
+      return
+    fi
+  done <<<"${backups}"
 }
 
 get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
@@ -2189,17 +3014,26 @@ get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.
 create_swarm() {
   local node_state address node stack_file
   stack_file=$(get_stack_file)
+  # When: the image is not on this machine
+  # Change: docker pull <image>
+  if [[ -n "${IMAGE_TO_PULL:-}" ]]; then run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${IMAGE_TO_PULL}"; fi
+  install_archived_files
+  # When: the stack file is missing
+  # Change: write ${STACK_FILE} (from the backup)
   if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
   set_marker deploying
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
     address=$(get_advertise_address)
+    # Irreversible: docker swarm init --advertise-addr <address>
     run docker_once swarm init --advertise-addr "${address}"
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
+  # Change: docker node update --availability drain <node>
   run docker_retry node update --availability drain "${node}"
+  # Change: docker stack deploy --resolve-image never --compose-file - ${STACK}
   run deploy_stack "${stack_file}"
   scale_down_hosts "${HOSTS[@]}"
   pin_service "${SERVICE}" "${node}"
@@ -2207,25 +3041,34 @@ create_swarm() {
   run rm -- "${RUN_DIR}/deploying"
 }
 
-# Docker 20.10 needs a version line, and there may be no registry. Relative paths start at the file's directory.
+# There may be no registry. Relative paths start at the file's directory.
 deploy_stack() (
   local file="$1"
   local text
-  text=$(<"${file}")
-  if ! grep -qE '^(version| *\{? *"version") *:' <<<"${text}"; then text+=$'\nversion: "3.8"'; fi
+  text=$(add_stack_version "${file}")
   cd -- "${file%/*}/"
   with_timeout "${DEADLINE_SWARM}" 'docker' stack deploy --resolve-image never --compose-file - "${STACK}" <<<"${text}"
 )
 
+# Prints a stack file with the version line that Docker 20.10 needs.
+add_stack_version() {
+  local file="$1"
+  cat -- "${file}"
+  if ! grep -qE '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
+}
+
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

@@ -4,7 +4,8 @@
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1), after 02-restore-on-host-1.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
-# Runs a temporary etcd on the restored data. Run the next script straight after it: databases are waiting for etcd.
+# Runs a temporary etcd on the restored data, and keeps Patroni from promoting an outdated instance because of it.
+# Run the next script straight after this one: databases are waiting for etcd.
 #
 # Options:
 #   --apply   make the changes
@@ -13,6 +14,26 @@
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   start_restored_etcd:
+#     120   etcd --data-dir etcd ... --force-new-cluster ...  (temporary, with clients on loopback)
+#     157   etcdctl defrag  [rarely, if etcd had reached its quota]
+#     159   etcdctl alarm disarm  [rarely, if etcd had reached its quota]
+#     125   etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)
+#   hold_promotions:  [if a database node has replicas]
+#    1174   etcdctl put plan-recovery/holds/<node> ...
+#    1176   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
+#    1179   etcdctl del --prefix /patroni/<node>/members/
+#    1181   etcdctl del /patroni/<node>/failover
+#    1201   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1203   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#   invalidate_auth_tokens:
+#     135   etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)
+#   stop_restored_etcd:
+#     413   {chown,chmod,chcon} ... etcd
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -37,6 +58,7 @@ readonly NEXT='04-start-on-host-1.sh, here on host-1'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
+readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
 readonly OWNER='reference'
 readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
@@ -70,7 +92,7 @@ readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='')
 
-# ---- main: the preflight checks, then the steps. Every change goes through `run`.
+# ---- main: the preflight checks, then the steps.
 
 preflight() {
   load_checkpoint
@@ -85,38 +107,56 @@ preflight() {
 
 apply() {
   step "3.2 Start a temporary etcd, and verify that ${HOST} is the only voting member" start_restored_etcd
+  # When: a database node has replicas
+  step '3.2 Hold the promotion of database replicas until their data has been compared' hold_promotions
   if has_marker old-logins; then
-    step '3.2 Give running databases 12 s to log in again' run sleep 12
+    step '3.2 Give running databases 12 s to log in again' invalidate_auth_tokens
   fi
   step '3.3 Stop the temporary etcd, and set the owner again' stop_restored_etcd
 }
 
+# It listens on loopback, so that no Patroni sees the restored data before the holds are in place.
 start_restored_etcd() {
-  local failure
-  # An old auth token holds a raft index that the restored etcd would wait months to reach, leaving databases
-  # read-only. With JWT tokens it rejects them at once, and clients log in again. Like the Control Plane, it listens
-  # on all interfaces.
-  local -a arguments=("https://0.0.0.0:${RECOVERY_ETCD##*:}" "${RECOVERY_ETCD}"
-    --auth-token "jwt,sign-method=HS256,priv-key=${SCRATCH}/jwt.key,ttl=10m")
+  # Change: etcd --data-dir etcd ... --force-new-cluster ... (temporary, with clients on loopback)
+  start_etcd_on "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster
+  require_only_voter
+  clear_space_alarm
+  # The snapshot may hold the ID of an earlier recovery, which returning hosts must not act on.
+  # Change: etcdctl del plan-recovery (our own key, in the Control Plane's etcd)
+  run etcdctl_timed del plan-recovery
+}
+
+# An old auth token holds a raft index that the restored etcd would wait months to reach, leaving databases
+# read-only. With JWT tokens it rejects them at once, and clients log in again. Like the Control Plane, it listens
+# on all interfaces.
+invalidate_auth_tokens() {
+  stop_temporary_etcd
   head -c 64 /dev/urandom >"${SCRATCH}/jwt.key"
-  if ! start_temporary_etcd etcd "${arguments[@]}" --force-new-cluster; then
+  # Change: etcd --data-dir etcd ... --auth-token ... (temporary, with clients on all interfaces)
+  start_etcd_on "https://0.0.0.0:${RECOVERY_ETCD##*:}" "${RECOVERY_ETCD}" \
+    --auth-token "jwt,sign-method=HS256,priv-key=${SCRATCH}/jwt.key,ttl=10m"
+  run sleep 12
+}
+
+start_etcd_on() {
+  local failure
+  if ! start_temporary_etcd etcd "$@"; then
     failure=$(get_etcd_failure)
     die 78 "etcd exited on the restored data: ${failure:-it reported no error}" \
       "check ${DATA_DIR}/${RUN_DIR}/etcd.log, then run this script again, or roll back with ${UNDO_SCRIPT}"
   fi
-  require_only_voter
-  clear_space_alarm
-  # The snapshot may hold the ID of an earlier recovery, which returning hosts must not act on.
-  run etcdctl_timed del plan-recovery
 }
 
 # A full database is restored with its alarm, and the Control Plane would never start.
 clear_space_alarm() {
   local alarms
   alarms=$(etcdctl_timed alarm list)
+  # Rarely: etcd had reached its quota
   if [[ "${alarms}" == *NOSPACE* ]]; then
     info 'etcd had reached its quota: defragmenting it and disarming the alarm'
+    # Change: etcdctl defrag
     run etcdctl_within "${DEADLINE_TRANSFER}" defrag
+    # Change: etcdctl alarm disarm
     run etcdctl_timed alarm disarm
   fi
 }
@@ -144,6 +184,49 @@ probe_api() {
     409) echo uninitialized ;;
     *) echo unknown ;;
   esac
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
 }
 
 # Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
@@ -227,6 +310,8 @@ probe_survivor() {
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
 }
 
+is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
+
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
   require_this_machine
@@ -298,6 +383,15 @@ get_obstructing_mounts() {
   done </proc/self/mountinfo
 }
 
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  sync -- "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  sync -- "${path%/*}"
+}
+
 # Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
 get_data_digest() {
   local directory="$1"
@@ -316,6 +410,7 @@ set_owner() {
   local directory="$1"
   local original
   original=$(get_original_data_dir)
+  # Change: {chown,chmod,chcon} ... ${directory}
   if [[ "${OWNER}" != 'reference' ]]; then
     run chown -R "${OWNER}" -- "${directory}"
   elif [[ -e "${original}" ]]; then
@@ -350,6 +445,17 @@ require_only_voter() {
     die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
       "roll back with ${UNDO_SCRIPT}, then start again with ${PREPARE_SCRIPT}"
   fi
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
 }
 
 # Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
@@ -429,11 +535,24 @@ is_one_of() {
   return 1
 }
 
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
+  require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
   fi
@@ -686,6 +805,54 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
+# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
+# stopped member with intact data. `voters` is the member list that the server reports, or null.
+get_quorum_rule() {
+  cat <<'JQ'
+def quorum_size: length / 2 | floor + 1;
+def ids_in(states): map(select(.state | IN(states)).id);
+
+# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+# Counts the voters that can run, in the list that comes closest to a majority.
+def count_voters:
+  ids_in("running", "startable") as $can_run
+  | reported_voter_lists
+  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+    | .missing = .required - (.available | length))
+  | min_by(.missing);
+
+# `hosts` are the servers that the verdict is due to.
+def assess_quorum:
+  count_voters as $count
+  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+    else {verdict: "lost", hosts: $count.available} end
+  | . + ($count | {required, missing,
+      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+JQ
+}
+
+# Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
+assess_survey() {
+  local rule host result
+  rule=$(get_quorum_rule)
+  result=$(
+    for host in "${SERVERS[@]}"; do
+      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
+    done | jq -Rnr "${rule}"'
+      [inputs | split(" ") as [$id, $state, $voters]
+        | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+      | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"'
+  )
+  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
+}
+
 # Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
 require_no_other_cluster() {
   local revision
@@ -705,48 +872,26 @@ require_no_leader() {
     sleep 2 # a server may be starting or stopping right now
     survey_servers "$@"
   fi
-  for host in "$@"; do
-    if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
-    if has_marker id; then
-      die 78 "${host} has a leader: continuing would cause split brain" \
-        "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
-    fi
+  assess_survey
+  host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+    die 78 "${host} has a leader: continuing would cause split brain" \
+      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
+  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
     die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down. If ${host} was recovered, run the recover.sh of its bundle here"
-  done
-  for host in "$@"; do
-    if [[ "${STATE_OF["${host}"]}" == 'unknown' ]]; then
-      die 75 "${host} accepts connections but does not answer, so it may have a leader" \
-        "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
-    fi
-  done
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --gone HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
+    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+  fi
 }
 
-# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+# Exits unless too few of the surveyed servers can run to elect a leader.
 require_no_majority() {
   local fix="$1"
-  local voters
-  local -a lists=()
-  for voters in "${VOTERS_OF[@]}"; do
-    if [[ -n "${voters}" ]]; then lists+=("${voters}"); fi
-  done
-  for voters in "${lists[@]:-${SERVERS[*]}}"; do require_minority_of "${voters}" "${fix}"; done
-}
-
-# Counts the voters in a list that can run, and sets TALLY.
-require_minority_of() {
-  local list="$1" fix="$2"
-  local voter quorum
-  local -a members available=()
-  IFS=', ' read -ra members <<<"${list}"
-  for voter in "${members[@]}"; do
-    if [[ "${voter}" == '(unstarted)' ]]; then continue; fi
-    require_known_server "${voter}"
-    if is_one_of "${STATE_OF["${voter}"]:-}" running startable; then available+=("${voter}"); fi
-  done
-  quorum=$((${#members[@]} / 2 + 1))
-  TALLY="${#available[@]} of ${#members[@]} voting members can run, ${quorum} required"
-  if ((${#available[@]} >= quorum)); then die 78 "${available[*]} can elect a leader: ${TALLY}" "${fix}"; fi
+  assess_survey
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
 # A server that this bundle does not know cannot be probed, fenced or kept stopped.
@@ -843,9 +988,12 @@ poll_until() {
 # Like poll_until, but exits when the time is up.
 wait_for() {
   local limit="$1" subject="$2"
-  if ! poll_until "$@"; then
-    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
-  fi
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
@@ -906,11 +1054,180 @@ require_etcd_tools() {
   done
 }
 
-# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
-# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
+get_instances() {
+  local root values value
+  root=$(get_key_root) || return
+  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
+    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# Prints a line of JSON for each node that has replicas or is held:
+#   scope, database
+#   leader      the name in Patroni's leader key, or null
+#   timeline    the highest that Patroni knows of
+#   position    the last WAL position that a primary published
+#   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
+get_replicated_nodes() {
+  local instances keys hold
+  hold=$(get_hold_name)
+  instances=$(get_instances) || return
+  keys=$(get_keys_below /patroni/) || return
+  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
+    <<<"${instances} ${keys}"
+}
+
+get_hold_name() { echo plan-recovery-hold; }
+
+# Decides for each node with replicas whether the restored leader key can be trusted. It can only if this host's etcd
+# was running up to the loss, and the primary is not on a lost server.
+hold_promotions() {
+  local nodes node leader_host lost_hosts=''
+  nodes=$(get_replicated_nodes)
+  if [[ -z "${nodes}" ]]; then return 0; fi
+  if ! has_marker nodes; then record_restored_leaders <<<"${nodes}"; fi
+  if is_restored_data_current; then lost_hosts=$(get_fenced_servers); fi
+  while read -r node; do
+    leader_host=$(jq -r '.leader as $leader | .instances[] | select(.id == $leader).host' <<<"${node}")
+    if ! is_restored_data_current; then
+      hold_node "${node}" ''
+    elif [[ -n "${leader_host}" ]] && ! is_listed "${leader_host}" "${lost_hosts}"; then
+      quarantine_lost_replicas "${node}" "${lost_hosts}"
+    elif ! is_held "${node}"; then
+      hold_node "${node}" "${lost_hosts}"
+    fi </dev/null
+  done <<<"${nodes}"
+}
+
+is_restored_data_current() { [[ "${CHECKPOINT[current]:-}" == 'yes' ]] && ! is_from_backup; }
+
+get_fenced_servers() {
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if ! is_listed "${host}" "${CHECKPOINT[survivors]}"; then echo "${host}"; fi
+  done | paste -sd ','
+}
+
+# For a rollback, which needs to know where the primaries were. A backup does not tell.
+record_restored_leaders() {
+  local nodes
+  if is_from_backup; then nodes=$(jq -c '.leader = null'); else nodes=$(cat); fi
+  run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
+}
+
+is_held() {
+  local node="$1"
+  [[ "$(jq -r .leader <<<"${node}")" == "$(get_hold_name)" ]]
+}
+
+# Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
+hold_node() {
+  local node="$1" fenced_hosts="$2"
+  local scope record name
+  scope=$(jq -r .scope <<<"${node}")
+  record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
+  name=$(get_hold_name)
+  show_hold "${scope}"
+  # Change: etcdctl put plan-recovery/holds/<node> ...
+  run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"
+  # Change: etcdctl put /patroni/<node>/leader plan-recovery-hold (Patroni's own key: no instance is primary)
+  run etcdctl_timed put "/patroni/${scope}/leader" "${name}"
+  # A running Patroni writes its member key again, so afterwards these keys show which instances are back.
+  # Change: etcdctl del --prefix /patroni/<node>/members/
+  run etcdctl_timed del --prefix "/patroni/${scope}/members/"
+  # Change: etcdctl del /patroni/<node>/failover
+  run etcdctl_timed del "/patroni/${scope}/failover"
+  info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
+}
+
+# triage.sh and watch.sh read these files, which need no etcd.
+show_hold() {
+  local scope="$1"
+  run mkdir -p -- plan-recovery/holds
+  run touch -- "plan-recovery/holds/${scope}"
+}
+
+# The record says how much of the instance's WAL the primary is known to have: {timeline, position, history}.
+quarantine_instance() {
+  local instance="$1" record="$2"
+  local id roles
+  id=$(jq -r .id <<<"${instance}")
+  record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
+  roles=$(get_etcd_roles "instance-${id}")
+  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi # an earlier record says less, and so is safer
+  # Change: etcdctl put plan-recovery/quarantine/<instance> ...
+  run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
+  # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)
+  run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
+}
+
+get_etcd_roles() {
+  local user="$1"
+  local users
+  users=$(etcdctl_timed user list) || return
+  if is_listed "${user}" "${users}"; then etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+}
+
+# A survivor that was cut off before the other servers failed looks current, but one of its replicas may have taken over.
+quarantine_lost_replicas() {
+  local node="$1" lost_hosts="$2"
+  local record instances instance
+  record=$(jq -c '{timeline}' <<<"${node}")
+  instances=$(jq -c --arg hosts "${lost_hosts}" \
+    '.instances[] | select(IN(.host; $hosts / "," | .[])) | {id, created_at}' <<<"${node}")
+  for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now reported=''
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
@@ -924,6 +1241,9 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
@@ -961,6 +1281,47 @@ probe_service_node() {
   fi
   docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
 } 2>/dev/null
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
 
 require_service_manager() { require_commands 'docker'; }
 
@@ -1000,13 +1361,16 @@ probe_remote_hold() {
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

@@ -13,6 +13,43 @@
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   start_restored_service:
+#    2236   docker service update --replicas 1 ... control-plane_host-1
+#   hold_returning_servers:
+#    2075   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
+#   publish_recovery:
+#     179   etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup was restored]
+#     182   etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)
+#   restore_database_services:  [rarely, if phase 1 has created a new Swarm]
+#    1925   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    1876   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#   report_database_drift:
+#    1207   etcdctl put plan-recovery/repairs/<instance> ...
+#   release_promotion_holds:  [if a database node has replicas]
+#    1365   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1367   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1370   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1372   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2092   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2118   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1740   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1742   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1684   etcdctl user grant-role instance-<instance> ...
+#    1686   etcdctl del plan-recovery/quarantine/<instance>
+#    1833   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1835   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1546   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1402   etcdctl del plan-recovery/holds/<node>
+#    1626   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1628   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2105   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1626   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1628   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1389 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -49,6 +86,7 @@ readonly DEADLINE_FRESH='90'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly GONE_HOSTS=''
 readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 readonly -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
@@ -79,7 +117,7 @@ readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE='the restored cluster accepts writes from here on, and a rollback would lose them.'
 readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='')
 
-# ---- main: the preflight checks, then the steps. Every change goes through `run`.
+# ---- main: the preflight checks, then the steps.
 
 preflight() {
   load_checkpoint
@@ -89,6 +127,7 @@ preflight() {
   # Once the service may have run, a reboot or a long pause changes nothing: the way out is forward.
   if ! has_marker started; then
     require_valid_checkpoint
+    require_swarm_quorum
     require_previous_phase
     require_no_rival_recovery
   else
@@ -107,19 +146,20 @@ apply() {
   fi
   step "4.4 Announce recovery ${RUN_DIR##*/} to the other hosts" publish_recovery
   if [[ -e plan-recovery/new-swarm ]]; then
+    # Rarely: phase 1 has created a new Swarm
     step "4.4 Recreate the databases' networks and services in the new Swarm" restore_database_services
   fi
   if is_from_backup; then
     step '4.4 Look for databases that were created or deleted after the backup' report_database_drift
   fi
+  # When: a database node has replicas
+  step '4.4 Promote the most advanced instance of each held node, if that is known yet' release_promotion_holds
 }
-
-is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
 
 start_restored_service() {
   if ! has_marker started; then set_marker started; fi
   start_service
-  wait_for "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized' probe_api "${API_URL}"
+  wait_for_service "${SERVICE}" "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized' probe_api "${API_URL}"
   if [[ "${LAST_STATE}" == 'uninitialized' ]]; then
     die 78 "${SERVICE} started without the restored data" \
       "do not initialize it. Set its data directory to ${DATA_DIR}, then run this script again"
@@ -135,8 +175,11 @@ verify_restored_etcd() {
 publish_recovery() {
   record_database_state
   record_pins
+  # Rarely: a backup was restored
+  # Change: etcdctl put plan-recovery/from-backup ${RECOVERY_ID}
   if is_from_backup; then run etcdctl_timed put plan-recovery/from-backup "${RECOVERY_ID}"; fi
   open_gate
+  # Change: etcdctl put plan-recovery ${RECOVERY_ID} (our own key, in the Control Plane's etcd)
   run etcdctl_timed put plan-recovery "${RECOVERY_ID}"
 }
 
@@ -182,6 +225,55 @@ load_host_entries() {
 is_registered() {
   local host="$1"
   is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
 }
 
 # Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
@@ -264,6 +356,8 @@ probe_survivor() {
   local host="$1"
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
 }
+
+is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
 
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
@@ -402,7 +496,7 @@ probe_etcd_health() {
 get_client_url() {
   local host="$1"
   if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
-    echo "${CLIENT_URL_OF["${host}"]}"
+    get_current_url "${host}" "${CLIENT_URL_OF["${host}"]}"
   else
     etcdctl_timed member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
   fi
@@ -423,7 +517,7 @@ get_key_root() {
 get_stored_value() {
   local key="$1"
   local root
-  root=$(get_key_root) || return
+  root="${KEY_ROOT-$(get_key_root)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
@@ -448,8 +542,13 @@ is_listed() {
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
+  require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
   fi
@@ -629,6 +728,38 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
+get_new_address() {
+  local host="$1"
+  local former="${ADDRESSES_OF["${host}"]:-}" current address
+  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
+    echo "${OPTIONS[--address]}"
+    return
+  fi
+  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
+    return 0
+  fi
+  current=$(get_host_field "${host}" '.peer_addresses[]?')
+  for address in ${current}; do
+    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+  done
+  echo "${current%%$'\n'*}"
+}
+
+# Prints one of a host's URLs from the inventory, at the address that the host has now.
+get_current_url() {
+  local host="$1" url="$2"
+  local address
+  address=$(get_new_address "${host}")
+  if [[ -n "${address}" ]]; then get_url_at "${url}" "${address}"; else echo "${url}"; fi
+}
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -707,6 +838,54 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
+# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
+# stopped member with intact data. `voters` is the member list that the server reports, or null.
+get_quorum_rule() {
+  cat <<'JQ'
+def quorum_size: length / 2 | floor + 1;
+def ids_in(states): map(select(.state | IN(states)).id);
+
+# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+# Counts the voters that can run, in the list that comes closest to a majority.
+def count_voters:
+  ids_in("running", "startable") as $can_run
+  | reported_voter_lists
+  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+    | .missing = .required - (.available | length))
+  | min_by(.missing);
+
+# `hosts` are the servers that the verdict is due to.
+def assess_quorum:
+  count_voters as $count
+  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+    else {verdict: "lost", hosts: $count.available} end
+  | . + ($count | {required, missing,
+      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+JQ
+}
+
+# Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
+assess_survey() {
+  local rule host result
+  rule=$(get_quorum_rule)
+  result=$(
+    for host in "${SERVERS[@]}"; do
+      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
+    done | jq -Rnr "${rule}"'
+      [inputs | split(" ") as [$id, $state, $voters]
+        | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+      | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"'
+  )
+  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
+}
+
 # Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
 require_no_other_cluster() {
   local revision
@@ -726,48 +905,26 @@ require_no_leader() {
     sleep 2 # a server may be starting or stopping right now
     survey_servers "$@"
   fi
-  for host in "$@"; do
-    if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
-    if has_marker id; then
-      die 78 "${host} has a leader: continuing would cause split brain" \
-        "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
-    fi
+  assess_survey
+  host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+    die 78 "${host} has a leader: continuing would cause split brain" \
+      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
+  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
     die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down. If ${host} was recovered, run the recover.sh of its bundle here"
-  done
-  for host in "$@"; do
-    if [[ "${STATE_OF["${host}"]}" == 'unknown' ]]; then
-      die 75 "${host} accepts connections but does not answer, so it may have a leader" \
-        "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
-    fi
-  done
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --gone HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
+    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+  fi
 }
 
-# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+# Exits unless too few of the surveyed servers can run to elect a leader.
 require_no_majority() {
   local fix="$1"
-  local voters
-  local -a lists=()
-  for voters in "${VOTERS_OF[@]}"; do
-    if [[ -n "${voters}" ]]; then lists+=("${voters}"); fi
-  done
-  for voters in "${lists[@]:-${SERVERS[*]}}"; do require_minority_of "${voters}" "${fix}"; done
-}
-
-# Counts the voters in a list that can run, and sets TALLY.
-require_minority_of() {
-  local list="$1" fix="$2"
-  local voter quorum
-  local -a members available=()
-  IFS=', ' read -ra members <<<"${list}"
-  for voter in "${members[@]}"; do
-    if [[ "${voter}" == '(unstarted)' ]]; then continue; fi
-    require_known_server "${voter}"
-    if is_one_of "${STATE_OF["${voter}"]:-}" running startable; then available+=("${voter}"); fi
-  done
-  quorum=$((${#members[@]} / 2 + 1))
-  TALLY="${#available[@]} of ${#members[@]} voting members can run, ${quorum} required"
-  if ((${#available[@]} >= quorum)); then die 78 "${available[*]} can elect a leader: ${TALLY}" "${fix}"; fi
+  assess_survey
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
 # A server that this bundle does not know cannot be probed, fenced or kept stopped.
@@ -879,9 +1036,21 @@ poll_until() {
 # Like poll_until, but exits when the time is up.
 wait_for() {
   local limit="$1" subject="$2"
-  if ! poll_until "$@"; then
-    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
+wait_for_service() {
+  local service="$1" limit="$2" subject="$3"
+  if ! poll_until "${@:2}"; then
+    require_no_service_error "${service}"
+    die_waiting "${limit}" "${subject}"
   fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
@@ -928,6 +1097,31 @@ require_commands() {
   done
 }
 
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
   api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
@@ -955,12 +1149,18 @@ list_lost_instances() {
     done
 }
 
+# Prints a database's tasks as a JSON array, oldest first, or fails.
+get_database_tasks() {
+  local database="$1"
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+}
+
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
 # only the task history tells them apart. An update starts every instance again.
 list_stopped_instances() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nr '
-    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
+  get_database_tasks "${database}" | jq -nr '
+    reduce (input[] | select(.status == "completed")) as $task ([];
       if $task.type == "stop_instance" then . + [$task.instance_id]
       elif $task.type == "start_instance" then . - [$task.instance_id]
       elif $task.type | IN("create", "update") then []
@@ -981,13 +1181,33 @@ list_unknown_databases() {
   jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
 }
 
-# Prints the database id in each patroni.yaml that exists. Its scope is DATABASE:NODE.
-list_patroni_databases() {
-  local config_files=("$@")
+# Prints the database of each instance on this host. A scope is DATABASE:NODE.
+list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
+
+# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
+list_local_instances() {
   local file
-  for file in "${config_files[@]}"; do
-    if [[ -f "${file}" ]]; then sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"; fi
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}"
+    fi
   done
+}
+
+# A replica that was added after the backup cannot log in to etcd, so its node goes on without asking it.
+note_unknown_instances() {
+  local instances unknown scope instance note
+  instances=$(get_instances)
+  unknown=$(list_local_instances | jq -Rr --argjson known "${instances}" '(. / " ") as [$scope, $id]
+    | select(IN($scope; $known[].scope) and (IN($id; $known[].id) | not))')
+  if [[ -z "${unknown}" ]]; then return 0; fi
+  while read -r scope instance; do
+    note="${instance} on ${HOST} is not in the backup, and may have been the primary of ${scope}: keep a copy of its \
+data before you add it again, which rewinds it"
+    # Change: etcdctl put plan-recovery/repairs/<instance> ...
+    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${note}" </dev/null
+    warn "${note}"
+  done <<<"${unknown}"
 }
 
 describe_created_database() {
@@ -1002,6 +1222,7 @@ its original id and spec to ${RECOVERY_API}/v1/databases"
 report_database_drift() {
   local unknown known database lost advice
   set_marker from-backup
+  note_unknown_instances
   if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
     warn 'could not compare the deployed databases with the backup. Verification will try again'
     return 0
@@ -1019,6 +1240,525 @@ Verification will show the remedy"
   if [[ -n "${known}" ]]; then
     warn 'database specs are as old as the backup. Submit later changes again, or the next update will revert them'
   fi
+}
+
+# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
+get_instances() {
+  local root values value
+  root=$(get_key_root) || return
+  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
+    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# Prints a line of JSON for each node that has replicas or is held:
+#   scope, database
+#   leader      the name in Patroni's leader key, or null
+#   timeline    the highest that Patroni knows of
+#   position    the last WAL position that a primary published
+#   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
+get_replicated_nodes() {
+  local instances keys hold
+  hold=$(get_hold_name)
+  instances=$(get_instances) || return
+  keys=$(get_keys_below /patroni/) || return
+  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
+    <<<"${instances} ${keys}"
+}
+
+# Prints the directory that holds an instance's pgdata/ on its host.
+get_instance_directory() {
+  local database="$1" instance="$2"
+  get_database_resources "${database}" | jq -er --arg id "${instance}-data" '.["filesystem.dir"][$id].full_path'
+}
+
+# Prints SQL that returns the state of an instance:
+#   is_primary, timeline, position   where it is in its WAL
+#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
+#   is_replaying it has WAL left to apply, so it may hold more than it shows
+#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
+#   replicas     the instances that stream from it
+get_state_query() {
+  echo "WITH xids AS (
+      SELECT n, (n % 4294967296)::text AS id
+      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(next - 100000, next - 1) AS n
+      WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
+    commits AS (
+      SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
+    latest AS (
+      (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
+    SELECT jsonb_build_object(
+      'is_primary', NOT pg_is_in_recovery(),
+      'timeline', timeline,
+      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+      'history', encode(sha256(pg_read_binary_file(
+        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
+      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
+        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
+      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
+      'has_spock', EXISTS (SELECT FROM pg_extension WHERE extname = 'spock'),
+      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
+    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline"
+}
+
+# Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
+ask_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local answer
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${SCRATCH}/error" </dev/null) \
+    && jq -nc input <<<"${answer}" 2>/dev/null; then
+    return 0
+  fi
+  debug "could not query ${instance}: $(<"${SCRATCH}/error")"
+  echo null
+}
+
+get_instance_state() {
+  local database="$1" instance="$2" database_name="$3"
+  local sql
+  sql=$(get_state_query)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
+}
+
+# Prints true if an instance has the commits of another, false if it lacks one, or null if that cannot be told.
+# Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
+probe_commits() {
+  local database="$1" instance="$2" commits="$3"
+  if [[ "${commits}" == 'null' ]]; then
+    echo null
+    return
+  fi
+  ask_instance "${database}" "${instance}" postgres "SELECT to_jsonb(bool_and(
+      extract(epoch FROM pg_xact_commit_timestamp(key::xid))::text IS NOT DISTINCT FROM value))
+    FROM jsonb_each_text('${commits}')"
+}
+
+get_hold_name() { echo plan-recovery-hold; }
+
+# Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
+hold_node() {
+  local node="$1" fenced_hosts="$2"
+  local scope record name
+  scope=$(jq -r .scope <<<"${node}")
+  record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
+  name=$(get_hold_name)
+  show_hold "${scope}"
+  # Change: etcdctl put plan-recovery/holds/<node> ...
+  run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"
+  # Change: etcdctl put /patroni/<node>/leader plan-recovery-hold (Patroni's own key: no instance is primary)
+  run etcdctl_timed put "/patroni/${scope}/leader" "${name}"
+  # A running Patroni writes its member key again, so afterwards these keys show which instances are back.
+  # Change: etcdctl del --prefix /patroni/<node>/members/
+  run etcdctl_timed del --prefix "/patroni/${scope}/members/"
+  # Change: etcdctl del /patroni/<node>/failover
+  run etcdctl_timed del "/patroni/${scope}/failover"
+  info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
+}
+
+# triage.sh and watch.sh read these files, which need no etcd.
+show_hold() {
+  local scope="$1"
+  run mkdir -p -- plan-recovery/holds
+  run touch -- "plan-recovery/holds/${scope}"
+}
+
+# Ends a hold by giving the leader key to an instance, unless a script on another host has just done so.
+hand_over_leader_key() {
+  local scope="$1" instance="$2"
+  local name
+  name=$(get_hold_name)
+  # Irreversible: etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it)
+  run etcdctl_timed txn <<END
+value("/patroni/${scope}/leader") = "${name}"
+
+put /patroni/${scope}/leader ${instance}
+
+
+END
+  forget_hold "${scope}"
+}
+
+forget_hold() {
+  local scope="$1"
+  # Change: etcdctl del plan-recovery/holds/<node>
+  run etcdctl_timed del "plan-recovery/holds/${scope}"
+  run rm -f -- "plan-recovery/holds/${scope}"
+}
+
+# Prints the scopes that etcd or this host's disk lists as held.
+list_recorded_holds() {
+  local file
+  {
+    get_keys_below plan-recovery/holds/ | jq -r 'keys[]' || return
+    for file in plan-recovery/holds/*:*; do
+      if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+    done
+  } | sort -u
+}
+
+# Prints a held node, with the fenced hosts of its hold, or nothing if it is not held.
+get_held_node() {
+  local scope="$1"
+  local name record
+  name=$(get_hold_name)
+  record=$(etcdctl_timed get --print-value-only "plan-recovery/holds/${scope}") || return
+  get_replicated_nodes | jq -c --arg scope "${scope}" --arg name "${name}" --argjson record "${record:-null}" \
+    'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
+}
+
+# Readmits this host's instances, and releases every hold that can be released now. Explains the others.
+release_promotion_holds() {
+  local scopes scope verdict deadline
+  HELD_NODES=()
+  # Rarely: a rollback has stopped instances
+  resume_stopped_instances
+  readmit_instances
+  scopes=$(list_recorded_holds)
+  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  # In rounds, so that no node waits for the instances of another.
+  while [[ -n "${scopes}" ]]; do
+    for scope in ${scopes}; do
+      verdict=$(assess_hold "${scope}")
+      if [[ "$(jq -r .outcome <<<"${verdict}")" == 'starting' ]] && (($(get_uptime) < deadline)); then continue; fi
+      settle_hold "${scope}" "${verdict}"
+      scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
+    done
+    if [[ -n "${scopes}" ]]; then sleep 1; fi
+  done
+}
+
+# Prints the held node with one of these outcomes:
+#   released     it is no longer held, or no longer exists
+#   starting     the instances in `missing` should answer soon
+#   absent       those in `missing` are not running
+#   diverged     no instance has the commits of all the others; `outdated` lists those that `winner` lacks
+#   promote      `winner` can be promoted. `outdated` is empty, unless the operator has named the winner
+assess_hold() {
+  local scope="$1"
+  local node verdict
+  node=$(get_held_node "${scope}")
+  if [[ -z "${node}" ]] || jq -e '.instances == []' <<<"${node}" >/dev/null; then
+    echo '{"outcome":"released"}'
+    return
+  fi
+  verdict=$(survey_instances "${node}" | find_missing_instances "${node}")
+  if jq -e .outcome <<<"${verdict}" >/dev/null; then echo "${verdict}"; else choose_winner "${verdict}"; fi
+}
+
+# Prints each instance of a node with its state, which is null unless it has answered and has applied all its WAL.
+survey_instances() {
+  local node="$1"
+  local database instance id state directory is_expected
+  database=$(jq -r .database <<<"${node}")
+  jq -c '.instances[]' <<<"${node}" | while read -r instance; do
+    id=$(jq -r .id <<<"${instance}") state='null' is_expected='false'
+    if jq -e .is_registered <<<"${instance}" >/dev/null; then
+      state=$(get_instance_state "${database}" "${id}" postgres) is_expected='true'
+    elif jq -e --arg host "${HOST}" '.host == $host' <<<"${instance}" >/dev/null; then
+      directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
+      if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
+    fi
+    jq -c --argjson state "${state}" --argjson is_expected "${is_expected}" \
+      '. + {$is_expected, state: (if $state.is_replaying then null else $state end)}' <<<"${instance}"
+  done
+}
+
+# Reads the surveyed instances, and adds them to the node: `answered`, most advanced first, and `silent`. If it has to
+# wait for some, it sets the outcome and `missing`. It does not wait for an instance that is not running if:
+#   its disk is lost for good
+#   the operator has named the database or an instance in --promote
+#   it is fenced, etcd was current, and a surviving instance has all that the primary had published
+find_missing_instances() {
+  local node="$1"
+  jq -sc --argjson node "${node}" --arg gone "${GONE_HOSTS},${OPTIONS[--also]:-}" \
+    --arg named "${OPTIONS[--promote]:-}" '
+    def is_named: IN($named / "," | .[]);
+    def is_fenced: IN(.host; $node.fenced[]);
+
+    (map(select(.state)) | sort_by(.state | [.timeline, .position]) | reverse) as $answered
+    | ($answered | map(.id | select(is_named))[0]) as $chosen
+    | any($node.database, .[].id; is_named) as $is_forced
+    | ($node.position and any($answered[]; (is_fenced | not) and .state.position >= $node.position)) as $is_failover
+    | (. - $answered) as $silent
+    | ($silent | map(select(.is_expected and $chosen == null))) as $starting
+    | ($silent | map(select(.is_expected or $is_forced or IN(.host; $gone / "," | .[]) | not))) as $absent
+    | $node + {$answered, $silent, $chosen}
+    + if any($absent[]; is_fenced | not) then {outcome: "absent", missing: $absent}
+      elif $starting != [] then {outcome: "starting", missing: $starting}
+      elif $answered == [] then {outcome: "absent", missing: $silent}
+      elif $absent != [] and ($is_failover | not) then {outcome: "absent", missing: $absent}
+      else {} end'
+}
+
+# Finds the first instance that has the commits of all the others, or takes the one that the operator has named.
+choose_winner() {
+  local node="$1"
+  local candidates candidate outdated
+  candidates=$(jq -r '.chosen // .answered[].id' <<<"${node}")
+  for candidate in ${candidates}; do
+    outdated=$(list_instances_ahead_of "${node}" "${candidate}")
+    jq -c --arg id "${candidate}" --arg outdated "${outdated}" '.winner = (.answered[] | select(.id == $id))
+      | .outdated = [(.answered[] | select(IN(.id; $outdated / "\n" | .[]))), (.silent[] | select(.is_registered))]
+      | .left_out = .silent - .outdated
+      | .outcome = if .outdated == [] or .chosen then "promote" else "diverged" end' <<<"${node}"
+  done | jq -sc 'first(.[] | select(.outcome == "promote")) // first'
+}
+
+# Prints the other instances that have, or may have, a commit that the candidate lacks.
+list_instances_ahead_of() {
+  local node="$1" candidate="$2"
+  local database id commits answer
+  database=$(jq -r .database <<<"${node}")
+  jq -r --arg id "${candidate}" '.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)"' <<<"${node}" \
+    | while read -r id commits; do
+      answer=$(probe_commits "${database}" "${candidate}" "${commits}")
+      if [[ "${answer}" != 'true' ]]; then echo "${id}"; fi
+    done
+}
+
+settle_hold() {
+  local scope="$1" verdict="$2"
+  local outcome name leader
+  outcome=$(jq -r .outcome <<<"${verdict}")
+  if [[ "${outcome}" == 'released' ]]; then
+    name=$(get_hold_name)
+    leader=$(etcdctl_timed get --print-value-only "/patroni/${scope}/leader")
+    # Rarely: a held node has been removed from its database
+    # Change: etcdctl del /patroni/<node>/leader
+    if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
+    forget_hold "${scope}"
+    return
+  fi
+  report_hold "${verdict}"
+  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${verdict}"; else HELD_NODES+=("${scope}"); fi
+}
+
+# Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
+promote_winner() {
+  local verdict="$1"
+  local scope winner record instances instance host elsewhere=''
+  scope=$(jq -r .scope <<<"${verdict}")
+  winner=$(jq -r .winner.id <<<"${verdict}")
+  instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
+  for instance in ${instances}; do
+    host=$(get_controlling_host "$(jq -r .host <<<"${instance}")")
+    # Rarely: --promote names one of two instances with commits of their own
+    if [[ "${host}" == "${HOST}" ]]; then
+      quarantine_running_instance "${scope}" "${instance}"
+    else
+      elsewhere="${host}"
+    fi
+  done
+  if [[ -n "${elsewhere}" ]]; then
+    warn "${winner} is not promoted yet. To stop the other instance first, run on ${elsewhere}: bash recover.sh --promote ${winner}"
+    HELD_NODES+=("${scope}")
+    return
+  fi
+  record=$(jq -c '.winner.state | {timeline, position, history}' <<<"${verdict}")
+  instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
+  for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
+  hand_over_leader_key "${scope}" "${winner}"
+  readmit_instances
+}
+
+# Says what happens to a held node and why, or how to go on.
+report_hold() {
+  local verdict="$1"
+  local lines line
+  lines=$(jq -r --arg recovery_host "${RECOVERY_HOST}" '
+    def names: map("\(.id) on \(.host)") | join(", ");
+    def hosts: map(.host) | unique | join(",");
+    def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
+      + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
+    def set_aside: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
+
+    if .outcome == "promote" then
+      "Promoting \(.winner | describe)",
+      (.left_out + .outdated | select(. != []) | "Data loss: \(set_aside)")
+    elif .outcome == "diverged" then
+      "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
+      "  \(.answered[] | describe)",
+      "Choose one, for example: bash recover.sh --promote \(.winner.id)",
+      "  \(.outdated | set_aside)"
+    elif .outcome == "starting" then
+      "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
+      "  Once it runs, run bash recover.sh on its host",
+      (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
+        "  \(.missing | set_aside)")
+    else
+      "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
+      "  Start it, and run bash recover.sh on its host",
+      (.missing | map(select(.host != $recovery_host)) | select(. != [])
+        | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
+      (select(.missing != .silent or .answered != [])
+        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | set_aside)")
+    end' <<<"${verdict}")
+  while IFS= read -r line; do info "${line}"; done <<<"${lines}"
+}
+
+# The record says how much of the instance's WAL the primary is known to have: {timeline, position, history}.
+quarantine_instance() {
+  local instance="$1" record="$2"
+  local id roles
+  id=$(jq -r .id <<<"${instance}")
+  record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
+  roles=$(get_etcd_roles "instance-${id}")
+  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi # an earlier record says less, and so is safer
+  # Change: etcdctl put plan-recovery/quarantine/<instance> ...
+  run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
+  # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)
+  run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
+}
+
+get_etcd_roles() {
+  local user="$1"
+  local users
+  users=$(etcdctl_timed user list) || return
+  if is_listed "${user}" "${users}"; then etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+}
+
+# A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.
+quarantine_running_instance() {
+  local scope="$1" instance="$2"
+  local id
+  id=$(jq -r .id <<<"${instance}")
+  quarantine_instance "${instance}" '{"is_diverged":true}'
+  restart_instance "${id}"
+  wait_for "${DEADLINE_FRESH}" "${id} to leave ${scope}" gone probe_member_key "${scope}" "${id}"
+}
+
+probe_member_key() {
+  local scope="$1" instance="$2"
+  local key
+  if key=$(etcdctl_timed get --keys-only "/patroni/${scope}/members/${instance}"); then
+    echo "${key:-gone}"
+  else
+    echo unknown
+  fi
+}
+
+# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
+get_quarantined_instances() {
+  local records
+  records=$(get_keys_below plan-recovery/quarantine/) || return
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+    | select($record and $record.created_at == .created_at) | . + $record'
+}
+
+# Lets this host's quarantined instances rejoin. One that has commits of its own is first set aside, and Patroni then
+# copies it afresh from the primary.
+readmit_instances() {
+  local instances instance id database directory verdict
+  instances=$(get_quarantined_instances | jq -c --arg host "${HOST}" 'select(.host == $host)')
+  for instance in ${instances}; do
+    id=$(jq -r .id <<<"${instance}")
+    database=$(jq -r .database <<<"${instance}")
+    directory=$(get_instance_directory "${database}" "${id}") || die_unreadable "${database}"
+    if [[ ! -d "${directory}" ]]; then
+      warn "${id} stays out of ${database}, because ${directory} is missing. Mount it, then run bash recover.sh again"
+      continue
+    fi
+    verdict=$(probe_own_commits "${instance}" "${directory}")
+    # Rarely: an instance has commits that its new primary lacks
+    if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}"; fi
+    # Change: etcdctl user grant-role instance-<instance> ...
+    run etcdctl_timed user grant-role "instance-${id}" "instance-${id}"
+    # Change: etcdctl del plan-recovery/quarantine/<instance>
+    run etcdctl_timed del "plan-recovery/quarantine/${id}"
+    info "${id} may rejoin ${database}"
+  done
+}
+
+# Prints none if the primary has every commit of a stopped instance, or else possible.
+probe_own_commits() {
+  local instance="$1" directory="$2"
+  local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
+  if [[ ! -d "${directory}/pgdata" ]]; then echo none && return; fi
+  fields=$(jq -r '"\(.is_diverged) \(.timeline) \(.position) \(.history)"' <<<"${instance}")
+  read -r is_diverged timeline position history <<<"${fields}"
+  if [[ "${is_diverged}" == 'true' ]]; then echo possible && return; fi
+
+  # A promotion leaves a history file.
+  for file in "${wal}"/*.history; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    checksum=$(sha256sum <"${file}") file="${file##*/}"
+    if ((16#${file%.*} > timeline)) \
+      || { ((16#${file%.*} == timeline)) && ! is_one_of "${history}" null "${checksum%% *}"; }; then
+      echo possible && return
+    fi
+  done
+  if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_tail "${instance}" "${directory}"; fi
+}
+
+# Looks for a transaction after the position at which the other instance was promoted. pg_waldump fails both at the
+# end of the WAL and if it cannot read it, so it must first find a record before that position.
+probe_wal_tail() {
+  local instance="$1" directory="$2"
+  local timeline position segment_start status=0
+  timeline=$(jq -r .timeline <<<"${instance}")
+  position=$(jq -r .position <<<"${instance}")
+  segment_start=$(((position - 1) / 16777216 * 16777216))
+  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
+    --start "$(format_lsn "${segment_start}")" >/dev/null 2>&1; then
+    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
+      --start "$(format_lsn "${position}")" --rmgr Transaction >/dev/null 2>&1 || status=$?
+  fi
+  if ((status == 1)); then echo none; else echo possible; fi
+}
+
+format_lsn() {
+  local position="$1"
+  printf '%X/%X\n' "$((position >> 32))" "$((position & 0xFFFFFFFF))"
+}
+
+# The note waits in etcd until verification on the recovery host lists it.
+set_aside_instance() {
+  local database="$1" instance="$2" directory="$3"
+  local target note
+  target="${directory}/pgdata.set-aside-$(date +%s)"
+  note="${instance} may have had commits that its primary lacks: its data is in ${target} on ${HOST}"
+  # Change: etcdctl put plan-recovery/repairs/<instance> ...
+  run etcdctl_timed put "plan-recovery/repairs/${database}/${instance}" "${note}"
+  # Change: mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>
+  run mv -T -- "${directory}/pgdata" "${target}"
+  run sync -- "${directory}"
+  warn "${note}"
+}
+
+# Once etcd runs again, holds the nodes whose instances a rollback has stopped, and then starts those.
+resume_stopped_instances() {
+  local file scope host node
+  for file in plan-recovery/stopped/*; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    read -r scope host <"${file}"
+    node=$(get_replicated_nodes | jq -c --arg scope "${scope}" 'select(.scope == $scope)')
+    if [[ -n "${node}" ]]; then
+      hold_node "${node}" ''
+      start_instance "${file##*/}" "${host}"
+      poll_until "${DEADLINE_FRESH}" "${file##*/} to start" '/.*' probe_member_key "${scope}" "${file##*/}" || true
+    fi
+    run rm -- "${file}"
+  done
 }
 
 # Records the databases and instances that had already failed, so that they do not fail verification.
@@ -1040,15 +1780,72 @@ get_database_services() {
   docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
 
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
 list_deployed_databases() {
-  list_patroni_databases instances/*/configs/patroni.yaml
+  list_patroni_databases
   get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
 }
 
 describe_stopping_instances() {
   local database="$1"
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# network, so psql runs there with an instance's certificate, as Spock does.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local resources connection containers
+  local -a psql_command
+  resources=$(get_database_resources "${database}") || return
+  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
+    | "host=\(.PeerHost) port=\(.PeerPort) "
+      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
+    <<<"${resources}") || return
+  psql_command=(env "PGDATABASE=${database_name}"
+    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  if [[ -n "${containers}" ]]; then
+    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  else
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
+  fi
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data. Ordinary containers cannot attach to a database's network.
+run_beside_instance() {
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines status=0
+  local -a options
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+}
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
 }
 
 # Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
@@ -1076,6 +1873,7 @@ repin_database_services() {
     | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
   if [[ -z "${changes}" ]]; then return 0; fi
   while read -r service old_constraint new_constraint; do
+    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
     run docker_retry service update --detach --no-resolve-image \
       --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
   done <<<"${changes}"
@@ -1124,6 +1922,7 @@ create_swarm_object() {
   local kind="$1" name="$2"
   local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
   debug "run: POST /${kind}s/create for ${name}"
+  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
   status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
     -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
     || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
@@ -1134,11 +1933,13 @@ create_swarm_object() {
   esac
 }
 
-# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
-# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now reported=''
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
@@ -1152,12 +1953,23 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
 
 get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
@@ -1192,18 +2004,31 @@ require_swarm_leader() {
 hold_service() {
   local service="$1" data_dir="$2"
   local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
-  local saved_delay delay mode
-  local -a labels=()
+  local saved_delay delay mode limits limit
+  local -a changes=()
+  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   saved_delay=$(get_saved_restart_delay "${service}")
   if [[ -z "${saved_delay}" ]]; then
     delay=$(get_service_spec "${service}" '(.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9')
     mode=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))')
-    labels=(--label-add "plan.recovery.env=${delay}s")
-    if [[ -n "${mode}" ]]; then labels+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
+    changes=(--label-add "plan.recovery.env=${delay}s")
+    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
   fi
+  limits=$(get_restart_limits "${service}")
+  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
+  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
   # Docker reads a mount as a CSV record.
   run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
-    "${labels[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+}
+
+# A held task fails until the gate opens. Prints OPTION=VALUE for each setting under which Swarm would give up on it.
+get_restart_limits() {
+  local service="$1"
+  get_service_spec "${service}" '[
+    "restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+    "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+    "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" ")'
 }
 
 # Prints nothing unless the service is held.
@@ -1215,7 +2040,7 @@ get_saved_restart_delay() {
 # Updates a service with the given options, and removes its hold if it has one.
 release_service() {
   local service="$1"
-  local saved_delay saved_mode
+  local saved_delay saved_mode limits limit
   local -a changes=("${@:2}")
   saved_delay=$(get_saved_restart_delay "${service}")
   if [[ -n "${saved_delay}" ]]; then
@@ -1227,6 +2052,9 @@ release_service() {
     else
       changes+=(--env-rm PGEDGE_ETCD_MODE)
     fi
+    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
+    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
+    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
   fi
   run docker_retry service update "${changes[@]}" --detach "${service}"
 }
@@ -1244,8 +2072,52 @@ hold_returning_servers() {
   local deployed host
   deployed=$(get_deployed_hosts "$@")
   for host in ${deployed}; do
+    # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
     if is_registered "${host}"; then hold_service "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}"; fi
   done
+}
+
+# Prints the host on which a script can restart an instance.
+get_controlling_host() { echo "${RECOVERY_HOST}"; }
+
+get_instance_service() {
+  local instance="$1"
+  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
+}
+
+scale_instance() {
+  local instance="$1" replicas="$2"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service scale <Postgres service>=${replicas}
+  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
+}
+
+start_instance() {
+  local instance="$1"
+  scale_instance "${instance}" 1
+}
+
+restart_instance() {
+  local instance="$1"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service update --force ... <Postgres service>
+  run docker_once service update --force --detach --no-resolve-image "${service}"
+}
+
+# Runs the pg_waldump of the instance's own image, with its data mounted read-only.
+read_wal() {
+  local instance="$1" directory="$2" options=("${@:3}")
+  local database id image mount
+  database=$(jq -r .database <<<"${instance}")
+  id=$(jq -r .id <<<"${instance}")
+  image=$(get_database_resources "${database}" \
+    | jq -er --arg id "${id}" '.["swarm.postgres_service_spec"][$id].spec.TaskTemplate.ContainerSpec.Image') || return 2
+  mount=$(jq -nr --arg source "source=${directory}" '["type=bind", $source, "target=/opt/pgedge/data", "readonly"] | @csv')
+  # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
+  docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
+    --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
 }
 
 # Prints the node ID in a service's constraints, or nothing.
@@ -1265,6 +2137,77 @@ probe_service_node() {
   fi
   docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
 } 2>/dev/null
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
+# A lost manager that returns to the revived Swarm is a manager again, so losing it again can cost the quorum.
+require_swarm_quorum() {
+  local counts reachable others
+  load_docker_info
+  counts=$(count_other_managers)
+  read -r reachable others <<<"${counts}"
+  if ! is_manager_majority "${reachable}" "${others}"; then
+    die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
+      "run ${PREPARE_SCRIPT} again; it revives the Swarm and keeps the work done so far"
+  fi
+}
+
+# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
+# half a minute after losing quorum, it answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening 2 "${other_managers[@]}" | wc -l)
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
+}
 
 require_service_manager() { require_commands 'docker'; }
 
@@ -1290,7 +2233,21 @@ require_service_stopped() {
 }
 
 # An earlier recovery may have left a hold on it.
+# Change: docker service update --replicas 1 ... ${SERVICE}
 start_service() { release_service "${SERVICE}" --replicas 1; }
+
+# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
+# listed newest first, and one that is waiting for the restart delay has no error yet.
+require_no_service_error() {
+  local service="$1"
+  local error
+  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
+    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+  if [[ -n "${error}" ]]; then
+    die 75 "${service} does not start: ${error}" \
+      "correct the cause (docker service logs ${service} may say more), then run this script again"
+  fi
+}
 
 # Prints `held` if this Swarm controls another host and keeps its Control Plane stopped.
 probe_remote_hold() {
@@ -1324,13 +2281,16 @@ record_pins() {
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

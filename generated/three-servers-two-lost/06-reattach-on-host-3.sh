@@ -14,6 +14,50 @@
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
+#    2191 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm]
+#    2193   POST http://docker/swarm/join  (on Docker's socket)
+#   adopt_service:  [rarely, if this machine is a new Swarm node]
+#    2243   docker service update ... --constraint-add node.id==<node> control-plane_host-3
+#    2246 ! docker node demote <old node>
+#    2248 ! docker node rm --force <old node>
+#   leave_old_cluster:
+#    2378   docker kill <container>  (of control-plane_host-3)
+#     487   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
+#     240   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
+#     556   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
+#   start_member:
+#    2392   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-3  [rarely, if a rollback has scaled it down]
+#   restore_database_services:  [rarely, if this machine is a new Swarm node]
+#    1949   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    1900   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#   report_database_drift:
+#    1232   etcdctl put plan-recovery/repairs/<instance> ...
+#   release_promotion_holds:  [if a database node has replicas]
+#    1390   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1392   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1395   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1397   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2079   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2105   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1765   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1767   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1709   etcdctl user grant-role instance-<instance> ...
+#    1711   etcdctl del plan-recovery/quarantine/<instance>
+#    1857   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1859   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1571   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1427   etcdctl del plan-recovery/holds/<node>
+#    1651   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1653   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2092   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1651   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1653   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1414 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -31,6 +75,8 @@ readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-3'
 readonly API_URL='http://192.168.104.3:3000'
+readonly CLIENT_URL='https://192.168.104.3:2379'
+readonly PEER_URL='https://192.168.104.3:2380'
 readonly UNDO_SCRIPT='undo/undo-on-host-3.sh'
 readonly NEXT='07-verify-on-host-1.sh, on host-1 (192.168.104.1)'
 readonly REJOIN_ADVICE='run on host-1: bash recover.sh --gone host-3; then on host-3: bash recover.sh'
@@ -48,6 +94,7 @@ readonly DEADLINE_FRESH='90'
 readonly DEADLINE_JOIN='600'
 readonly -a API_TLS=()
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly GONE_HOSTS=''
 readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
 readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 readonly -A API_URL_OF=(
@@ -69,7 +116,7 @@ readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='' ['--swarm-token-file']='FILE')
 
-# ---- main: the preflight checks, then the steps. Every change goes through `run`.
+# ---- main: the preflight checks, then the steps.
 
 preflight() {
   require_this_machine
@@ -98,20 +145,26 @@ preflight() {
 
 apply() {
   if [[ "${SWARM_MEMBERSHIP}" != 'member' ]]; then
+    # Rarely: this machine is not in the Swarm of ${RECOVERY_HOST}
     step "6.1a Join the Swarm of ${RECOVERY_HOST}, which stops the containers of any other Swarm" join_swarm
   fi
+  # Rarely: this machine is a new Swarm node
   if is_new_node; then step "6.1a Pin ${SERVICE} to this node" adopt_service; fi
   if [[ "${MEMBERSHIP}" != 'voter' ]]; then
     step "6.1a, 6.1b Stop ${SERVICE}, and move its etcd/ to ${DATA_DIR}/${RUN_DIR}/before" leave_old_cluster
   fi
   step "6.1c Start ${SERVICE}, which joins through ${RECOVERY_ETCD}" start_member
   step "6.1f Verify that ${HOST} is a healthy voting member" verify_rejoined_server
+  # Rarely: this machine is a new Swarm node
   if is_new_node || has_marker new-node; then
     step "6.1f Recreate the database services of ${HOST}" restore_database_services
   fi
   if [[ "${BACKUP_RECOVERY_ID}" == "${RECOVERY_ID}" ]]; then
     step '6.1f Look for databases that were created or deleted after the backup' report_database_drift
   fi
+  # When: a database node has replicas
+  step "6.1f Let the instances on ${HOST} rejoin, and promote the most advanced of each held node" \
+    release_promotion_holds
 }
 
 exit_if_back() {
@@ -184,6 +237,7 @@ point_config_at_recovery_host() {
   run cp -a -- generated.config.json "${RUN_DIR}/config" # for its owner and mode
   run cp -- "${SCRATCH}/config" "${RUN_DIR}/config"
   run sync -- "${RUN_DIR}/config"
+  # Change: write generated.config.json (so that it joins through ${RECOVERY_ETCD}; the original is kept)
   run mv -T -- "${RUN_DIR}/config" generated.config.json
   run sync -- .
 }
@@ -261,7 +315,7 @@ wait_for_healthy_hosts() {
 # must also answer itself, or have reported since the given Unix time.
 probe_hosts() {
   local since="$1"
-  local statuses host state updated_at reported api_state
+  local statuses host state updated_at reported api_url api_state
   statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
   for host in "${@:2}"; do
     read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
@@ -270,7 +324,8 @@ probe_hosts() {
       return
     fi
     if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
-    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
+    api_url=$(get_current_url "${host}" "${API_URL_OF["${host}"]:-}")
+    api_state=$(probe_api "${api_url}" 2)
     if [[ "${api_state}" != 'serving' ]]; then
       echo "${host} has not reported since ${updated_at}"
       return
@@ -300,6 +355,49 @@ require_api_certificates() {
       die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
     fi
   done
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
 }
 
 # Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
@@ -386,6 +484,7 @@ set_aside() {
       target="${RUN_DIR}/attempt-${attempt}"
     done
     run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
     run mv -T -- "${name}" "${target}/${name}"
   done
 }
@@ -430,7 +529,9 @@ get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 # Prints the lines of get_members that belong to a server.
 get_members_of() {
   local host="$1"
-  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+  local url
+  url=$(get_current_url "${host}" "${PEER_URL_OF["${host}"]}")
+  get_members | awk -v name="${host}" -v url="${url}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
@@ -451,6 +552,8 @@ remove_stale_learner() {
   local host="$1"
   local ids id
   ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
+  # Rarely: a failed join has left a learner
+  # Change: etcdctl member remove <learner>
   for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
 }
 
@@ -478,7 +581,7 @@ get_key_root() {
 get_stored_value() {
   local key="$1"
   local root
-  root=$(get_key_root) || return
+  root="${KEY_ROOT-$(get_key_root)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
@@ -494,6 +597,7 @@ has_joined() {
   local state api_state
   state=$(get_host_field "${host}" .status.state)
   if [[ "${state}" != 'healthy' ]]; then return 1; fi
+  api_url=$(get_current_url "${host}" "${api_url}")
   api_state=$(probe_api "${api_url}")
   [[ "${api_state}" == 'serving' ]]
 }
@@ -531,8 +635,13 @@ is_listed() {
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
+  require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
   fi
@@ -714,6 +823,38 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
+get_new_address() {
+  local host="$1"
+  local former="${ADDRESSES_OF["${host}"]:-}" current address
+  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
+    echo "${OPTIONS[--address]}"
+    return
+  fi
+  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
+    return 0
+  fi
+  current=$(get_host_field "${host}" '.peer_addresses[]?')
+  for address in ${current}; do
+    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+  done
+  echo "${current%%$'\n'*}"
+}
+
+# Prints one of a host's URLs from the inventory, at the address that the host has now.
+get_current_url() {
+  local host="$1" url="$2"
+  local address
+  address=$(get_new_address "${host}")
+  if [[ -n "${address}" ]]; then get_url_at "${url}" "${address}"; else echo "${url}"; fi
+}
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -832,7 +973,7 @@ begin_run() {
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*; do
+  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi
@@ -929,9 +1070,12 @@ poll_until() {
 # Like poll_until, but exits when the time is up.
 wait_for() {
   local limit="$1" subject="$2"
-  if ! poll_until "$@"; then
-    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
-  fi
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
@@ -978,6 +1122,31 @@ require_commands() {
   done
 }
 
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
   api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
@@ -1005,12 +1174,18 @@ list_lost_instances() {
     done
 }
 
+# Prints a database's tasks as a JSON array, oldest first, or fails.
+get_database_tasks() {
+  local database="$1"
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+}
+
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
 # only the task history tells them apart. An update starts every instance again.
 list_stopped_instances() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nr '
-    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
+  get_database_tasks "${database}" | jq -nr '
+    reduce (input[] | select(.status == "completed")) as $task ([];
       if $task.type == "stop_instance" then . + [$task.instance_id]
       elif $task.type == "start_instance" then . - [$task.instance_id]
       elif $task.type | IN("create", "update") then []
@@ -1031,13 +1206,33 @@ list_unknown_databases() {
   jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
 }
 
-# Prints the database id in each patroni.yaml that exists. Its scope is DATABASE:NODE.
-list_patroni_databases() {
-  local config_files=("$@")
+# Prints the database of each instance on this host. A scope is DATABASE:NODE.
+list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
+
+# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
+list_local_instances() {
   local file
-  for file in "${config_files[@]}"; do
-    if [[ -f "${file}" ]]; then sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"; fi
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}"
+    fi
   done
+}
+
+# A replica that was added after the backup cannot log in to etcd, so its node goes on without asking it.
+note_unknown_instances() {
+  local instances unknown scope instance note
+  instances=$(get_instances)
+  unknown=$(list_local_instances | jq -Rr --argjson known "${instances}" '(. / " ") as [$scope, $id]
+    | select(IN($scope; $known[].scope) and (IN($id; $known[].id) | not))')
+  if [[ -z "${unknown}" ]]; then return 0; fi
+  while read -r scope instance; do
+    note="${instance} on ${HOST} is not in the backup, and may have been the primary of ${scope}: keep a copy of its \
+data before you add it again, which rewinds it"
+    # Change: etcdctl put plan-recovery/repairs/<instance> ...
+    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${note}" </dev/null
+    warn "${note}"
+  done <<<"${unknown}"
 }
 
 describe_created_database() {
@@ -1052,6 +1247,7 @@ its original id and spec to ${RECOVERY_API}/v1/databases"
 report_database_drift() {
   local unknown known database lost advice
   set_marker from-backup
+  note_unknown_instances
   if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
     warn 'could not compare the deployed databases with the backup. Verification will try again'
     return 0
@@ -1071,6 +1267,533 @@ Verification will show the remedy"
   fi
 }
 
+# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
+get_instances() {
+  local root values value
+  root=$(get_key_root) || return
+  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
+    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# Prints a line of JSON for each node that has replicas or is held:
+#   scope, database
+#   leader      the name in Patroni's leader key, or null
+#   timeline    the highest that Patroni knows of
+#   position    the last WAL position that a primary published
+#   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
+get_replicated_nodes() {
+  local instances keys hold
+  hold=$(get_hold_name)
+  instances=$(get_instances) || return
+  keys=$(get_keys_below /patroni/) || return
+  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
+    <<<"${instances} ${keys}"
+}
+
+# Prints the directory that holds an instance's pgdata/ on its host.
+get_instance_directory() {
+  local database="$1" instance="$2"
+  get_database_resources "${database}" | jq -er --arg id "${instance}-data" '.["filesystem.dir"][$id].full_path'
+}
+
+# Prints SQL that returns the state of an instance:
+#   is_primary, timeline, position   where it is in its WAL
+#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
+#   is_replaying it has WAL left to apply, so it may hold more than it shows
+#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
+#   replicas     the instances that stream from it
+get_state_query() {
+  echo "WITH xids AS (
+      SELECT n, (n % 4294967296)::text AS id
+      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(next - 100000, next - 1) AS n
+      WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
+    commits AS (
+      SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
+    latest AS (
+      (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
+    SELECT jsonb_build_object(
+      'is_primary', NOT pg_is_in_recovery(),
+      'timeline', timeline,
+      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+      'history', encode(sha256(pg_read_binary_file(
+        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
+      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
+        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
+      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
+      'has_spock', EXISTS (SELECT FROM pg_extension WHERE extname = 'spock'),
+      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
+    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline"
+}
+
+# Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
+ask_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local answer
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${SCRATCH}/error" </dev/null) \
+    && jq -nc input <<<"${answer}" 2>/dev/null; then
+    return 0
+  fi
+  debug "could not query ${instance}: $(<"${SCRATCH}/error")"
+  echo null
+}
+
+get_instance_state() {
+  local database="$1" instance="$2" database_name="$3"
+  local sql
+  sql=$(get_state_query)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
+}
+
+# Prints true if an instance has the commits of another, false if it lacks one, or null if that cannot be told.
+# Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
+probe_commits() {
+  local database="$1" instance="$2" commits="$3"
+  if [[ "${commits}" == 'null' ]]; then
+    echo null
+    return
+  fi
+  ask_instance "${database}" "${instance}" postgres "SELECT to_jsonb(bool_and(
+      extract(epoch FROM pg_xact_commit_timestamp(key::xid))::text IS NOT DISTINCT FROM value))
+    FROM jsonb_each_text('${commits}')"
+}
+
+get_hold_name() { echo plan-recovery-hold; }
+
+# Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
+hold_node() {
+  local node="$1" fenced_hosts="$2"
+  local scope record name
+  scope=$(jq -r .scope <<<"${node}")
+  record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
+  name=$(get_hold_name)
+  show_hold "${scope}"
+  # Change: etcdctl put plan-recovery/holds/<node> ...
+  run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"
+  # Change: etcdctl put /patroni/<node>/leader plan-recovery-hold (Patroni's own key: no instance is primary)
+  run etcdctl_timed put "/patroni/${scope}/leader" "${name}"
+  # A running Patroni writes its member key again, so afterwards these keys show which instances are back.
+  # Change: etcdctl del --prefix /patroni/<node>/members/
+  run etcdctl_timed del --prefix "/patroni/${scope}/members/"
+  # Change: etcdctl del /patroni/<node>/failover
+  run etcdctl_timed del "/patroni/${scope}/failover"
+  info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
+}
+
+# triage.sh and watch.sh read these files, which need no etcd.
+show_hold() {
+  local scope="$1"
+  run mkdir -p -- plan-recovery/holds
+  run touch -- "plan-recovery/holds/${scope}"
+}
+
+# Ends a hold by giving the leader key to an instance, unless a script on another host has just done so.
+hand_over_leader_key() {
+  local scope="$1" instance="$2"
+  local name
+  name=$(get_hold_name)
+  # Irreversible: etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it)
+  run etcdctl_timed txn <<END
+value("/patroni/${scope}/leader") = "${name}"
+
+put /patroni/${scope}/leader ${instance}
+
+
+END
+  forget_hold "${scope}"
+}
+
+forget_hold() {
+  local scope="$1"
+  # Change: etcdctl del plan-recovery/holds/<node>
+  run etcdctl_timed del "plan-recovery/holds/${scope}"
+  run rm -f -- "plan-recovery/holds/${scope}"
+}
+
+# Prints the scopes that etcd or this host's disk lists as held.
+list_recorded_holds() {
+  local file
+  {
+    get_keys_below plan-recovery/holds/ | jq -r 'keys[]' || return
+    for file in plan-recovery/holds/*:*; do
+      if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+    done
+  } | sort -u
+}
+
+# Prints a held node, with the fenced hosts of its hold, or nothing if it is not held.
+get_held_node() {
+  local scope="$1"
+  local name record
+  name=$(get_hold_name)
+  record=$(etcdctl_timed get --print-value-only "plan-recovery/holds/${scope}") || return
+  get_replicated_nodes | jq -c --arg scope "${scope}" --arg name "${name}" --argjson record "${record:-null}" \
+    'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
+}
+
+# Readmits this host's instances, and releases every hold that can be released now. Explains the others.
+release_promotion_holds() {
+  local scopes scope verdict deadline
+  HELD_NODES=()
+  # Rarely: a rollback has stopped instances
+  resume_stopped_instances
+  readmit_instances
+  scopes=$(list_recorded_holds)
+  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  # In rounds, so that no node waits for the instances of another.
+  while [[ -n "${scopes}" ]]; do
+    for scope in ${scopes}; do
+      verdict=$(assess_hold "${scope}")
+      if [[ "$(jq -r .outcome <<<"${verdict}")" == 'starting' ]] && (($(get_uptime) < deadline)); then continue; fi
+      settle_hold "${scope}" "${verdict}"
+      scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
+    done
+    if [[ -n "${scopes}" ]]; then sleep 1; fi
+  done
+}
+
+# Prints the held node with one of these outcomes:
+#   released     it is no longer held, or no longer exists
+#   starting     the instances in `missing` should answer soon
+#   absent       those in `missing` are not running
+#   diverged     no instance has the commits of all the others; `outdated` lists those that `winner` lacks
+#   promote      `winner` can be promoted. `outdated` is empty, unless the operator has named the winner
+assess_hold() {
+  local scope="$1"
+  local node verdict
+  node=$(get_held_node "${scope}")
+  if [[ -z "${node}" ]] || jq -e '.instances == []' <<<"${node}" >/dev/null; then
+    echo '{"outcome":"released"}'
+    return
+  fi
+  verdict=$(survey_instances "${node}" | find_missing_instances "${node}")
+  if jq -e .outcome <<<"${verdict}" >/dev/null; then echo "${verdict}"; else choose_winner "${verdict}"; fi
+}
+
+# Prints each instance of a node with its state, which is null unless it has answered and has applied all its WAL.
+survey_instances() {
+  local node="$1"
+  local database instance id state directory is_expected
+  database=$(jq -r .database <<<"${node}")
+  jq -c '.instances[]' <<<"${node}" | while read -r instance; do
+    id=$(jq -r .id <<<"${instance}") state='null' is_expected='false'
+    if jq -e .is_registered <<<"${instance}" >/dev/null; then
+      state=$(get_instance_state "${database}" "${id}" postgres) is_expected='true'
+    elif jq -e --arg host "${HOST}" '.host == $host' <<<"${instance}" >/dev/null; then
+      directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
+      if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
+    fi
+    jq -c --argjson state "${state}" --argjson is_expected "${is_expected}" \
+      '. + {$is_expected, state: (if $state.is_replaying then null else $state end)}' <<<"${instance}"
+  done
+}
+
+# Reads the surveyed instances, and adds them to the node: `answered`, most advanced first, and `silent`. If it has to
+# wait for some, it sets the outcome and `missing`. It does not wait for an instance that is not running if:
+#   its disk is lost for good
+#   the operator has named the database or an instance in --promote
+#   it is fenced, etcd was current, and a surviving instance has all that the primary had published
+find_missing_instances() {
+  local node="$1"
+  jq -sc --argjson node "${node}" --arg gone "${GONE_HOSTS},${OPTIONS[--also]:-}" \
+    --arg named "${OPTIONS[--promote]:-}" '
+    def is_named: IN($named / "," | .[]);
+    def is_fenced: IN(.host; $node.fenced[]);
+
+    (map(select(.state)) | sort_by(.state | [.timeline, .position]) | reverse) as $answered
+    | ($answered | map(.id | select(is_named))[0]) as $chosen
+    | any($node.database, .[].id; is_named) as $is_forced
+    | ($node.position and any($answered[]; (is_fenced | not) and .state.position >= $node.position)) as $is_failover
+    | (. - $answered) as $silent
+    | ($silent | map(select(.is_expected and $chosen == null))) as $starting
+    | ($silent | map(select(.is_expected or $is_forced or IN(.host; $gone / "," | .[]) | not))) as $absent
+    | $node + {$answered, $silent, $chosen}
+    + if any($absent[]; is_fenced | not) then {outcome: "absent", missing: $absent}
+      elif $starting != [] then {outcome: "starting", missing: $starting}
+      elif $answered == [] then {outcome: "absent", missing: $silent}
+      elif $absent != [] and ($is_failover | not) then {outcome: "absent", missing: $absent}
+      else {} end'
+}
+
+# Finds the first instance that has the commits of all the others, or takes the one that the operator has named.
+choose_winner() {
+  local node="$1"
+  local candidates candidate outdated
+  candidates=$(jq -r '.chosen // .answered[].id' <<<"${node}")
+  for candidate in ${candidates}; do
+    outdated=$(list_instances_ahead_of "${node}" "${candidate}")
+    jq -c --arg id "${candidate}" --arg outdated "${outdated}" '.winner = (.answered[] | select(.id == $id))
+      | .outdated = [(.answered[] | select(IN(.id; $outdated / "\n" | .[]))), (.silent[] | select(.is_registered))]
+      | .left_out = .silent - .outdated
+      | .outcome = if .outdated == [] or .chosen then "promote" else "diverged" end' <<<"${node}"
+  done | jq -sc 'first(.[] | select(.outcome == "promote")) // first'
+}
+
+# Prints the other instances that have, or may have, a commit that the candidate lacks.
+list_instances_ahead_of() {
+  local node="$1" candidate="$2"
+  local database id commits answer
+  database=$(jq -r .database <<<"${node}")
+  jq -r --arg id "${candidate}" '.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)"' <<<"${node}" \
+    | while read -r id commits; do
+      answer=$(probe_commits "${database}" "${candidate}" "${commits}")
+      if [[ "${answer}" != 'true' ]]; then echo "${id}"; fi
+    done
+}
+
+settle_hold() {
+  local scope="$1" verdict="$2"
+  local outcome name leader
+  outcome=$(jq -r .outcome <<<"${verdict}")
+  if [[ "${outcome}" == 'released' ]]; then
+    name=$(get_hold_name)
+    leader=$(etcdctl_timed get --print-value-only "/patroni/${scope}/leader")
+    # Rarely: a held node has been removed from its database
+    # Change: etcdctl del /patroni/<node>/leader
+    if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
+    forget_hold "${scope}"
+    return
+  fi
+  report_hold "${verdict}"
+  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${verdict}"; else HELD_NODES+=("${scope}"); fi
+}
+
+# Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
+promote_winner() {
+  local verdict="$1"
+  local scope winner record instances instance host elsewhere=''
+  scope=$(jq -r .scope <<<"${verdict}")
+  winner=$(jq -r .winner.id <<<"${verdict}")
+  instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
+  for instance in ${instances}; do
+    host=$(get_controlling_host "$(jq -r .host <<<"${instance}")")
+    # Rarely: --promote names one of two instances with commits of their own
+    if [[ "${host}" == "${HOST}" ]]; then
+      quarantine_running_instance "${scope}" "${instance}"
+    else
+      elsewhere="${host}"
+    fi
+  done
+  if [[ -n "${elsewhere}" ]]; then
+    warn "${winner} is not promoted yet. To stop the other instance first, run on ${elsewhere}: bash recover.sh --promote ${winner}"
+    HELD_NODES+=("${scope}")
+    return
+  fi
+  record=$(jq -c '.winner.state | {timeline, position, history}' <<<"${verdict}")
+  instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
+  for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
+  hand_over_leader_key "${scope}" "${winner}"
+  readmit_instances
+}
+
+# Says what happens to a held node and why, or how to go on.
+report_hold() {
+  local verdict="$1"
+  local lines line
+  lines=$(jq -r --arg recovery_host "${RECOVERY_HOST}" '
+    def names: map("\(.id) on \(.host)") | join(", ");
+    def hosts: map(.host) | unique | join(",");
+    def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
+      + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
+    def set_aside: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
+
+    if .outcome == "promote" then
+      "Promoting \(.winner | describe)",
+      (.left_out + .outdated | select(. != []) | "Data loss: \(set_aside)")
+    elif .outcome == "diverged" then
+      "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
+      "  \(.answered[] | describe)",
+      "Choose one, for example: bash recover.sh --promote \(.winner.id)",
+      "  \(.outdated | set_aside)"
+    elif .outcome == "starting" then
+      "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
+      "  Once it runs, run bash recover.sh on its host",
+      (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
+        "  \(.missing | set_aside)")
+    else
+      "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
+      "  Start it, and run bash recover.sh on its host",
+      (.missing | map(select(.host != $recovery_host)) | select(. != [])
+        | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
+      (select(.missing != .silent or .answered != [])
+        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | set_aside)")
+    end' <<<"${verdict}")
+  while IFS= read -r line; do info "${line}"; done <<<"${lines}"
+}
+
+# The record says how much of the instance's WAL the primary is known to have: {timeline, position, history}.
+quarantine_instance() {
+  local instance="$1" record="$2"
+  local id roles
+  id=$(jq -r .id <<<"${instance}")
+  record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
+  roles=$(get_etcd_roles "instance-${id}")
+  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi # an earlier record says less, and so is safer
+  # Change: etcdctl put plan-recovery/quarantine/<instance> ...
+  run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
+  # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)
+  run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
+}
+
+get_etcd_roles() {
+  local user="$1"
+  local users
+  users=$(etcdctl_timed user list) || return
+  if is_listed "${user}" "${users}"; then etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+}
+
+# A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.
+quarantine_running_instance() {
+  local scope="$1" instance="$2"
+  local id
+  id=$(jq -r .id <<<"${instance}")
+  quarantine_instance "${instance}" '{"is_diverged":true}'
+  restart_instance "${id}"
+  wait_for "${DEADLINE_FRESH}" "${id} to leave ${scope}" gone probe_member_key "${scope}" "${id}"
+}
+
+probe_member_key() {
+  local scope="$1" instance="$2"
+  local key
+  if key=$(etcdctl_timed get --keys-only "/patroni/${scope}/members/${instance}"); then
+    echo "${key:-gone}"
+  else
+    echo unknown
+  fi
+}
+
+# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
+get_quarantined_instances() {
+  local records
+  records=$(get_keys_below plan-recovery/quarantine/) || return
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+    | select($record and $record.created_at == .created_at) | . + $record'
+}
+
+# Lets this host's quarantined instances rejoin. One that has commits of its own is first set aside, and Patroni then
+# copies it afresh from the primary.
+readmit_instances() {
+  local instances instance id database directory verdict
+  instances=$(get_quarantined_instances | jq -c --arg host "${HOST}" 'select(.host == $host)')
+  for instance in ${instances}; do
+    id=$(jq -r .id <<<"${instance}")
+    database=$(jq -r .database <<<"${instance}")
+    directory=$(get_instance_directory "${database}" "${id}") || die_unreadable "${database}"
+    if [[ ! -d "${directory}" ]]; then
+      warn "${id} stays out of ${database}, because ${directory} is missing. Mount it, then run bash recover.sh again"
+      continue
+    fi
+    verdict=$(probe_own_commits "${instance}" "${directory}")
+    # Rarely: an instance has commits that its new primary lacks
+    if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}"; fi
+    # Change: etcdctl user grant-role instance-<instance> ...
+    run etcdctl_timed user grant-role "instance-${id}" "instance-${id}"
+    # Change: etcdctl del plan-recovery/quarantine/<instance>
+    run etcdctl_timed del "plan-recovery/quarantine/${id}"
+    info "${id} may rejoin ${database}"
+  done
+}
+
+# Prints none if the primary has every commit of a stopped instance, or else possible.
+probe_own_commits() {
+  local instance="$1" directory="$2"
+  local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
+  if [[ ! -d "${directory}/pgdata" ]]; then echo none && return; fi
+  fields=$(jq -r '"\(.is_diverged) \(.timeline) \(.position) \(.history)"' <<<"${instance}")
+  read -r is_diverged timeline position history <<<"${fields}"
+  if [[ "${is_diverged}" == 'true' ]]; then echo possible && return; fi
+
+  # A promotion leaves a history file.
+  for file in "${wal}"/*.history; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    checksum=$(sha256sum <"${file}") file="${file##*/}"
+    if ((16#${file%.*} > timeline)) \
+      || { ((16#${file%.*} == timeline)) && ! is_one_of "${history}" null "${checksum%% *}"; }; then
+      echo possible && return
+    fi
+  done
+  if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_tail "${instance}" "${directory}"; fi
+}
+
+# Looks for a transaction after the position at which the other instance was promoted. pg_waldump fails both at the
+# end of the WAL and if it cannot read it, so it must first find a record before that position.
+probe_wal_tail() {
+  local instance="$1" directory="$2"
+  local timeline position segment_start status=0
+  timeline=$(jq -r .timeline <<<"${instance}")
+  position=$(jq -r .position <<<"${instance}")
+  segment_start=$(((position - 1) / 16777216 * 16777216))
+  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
+    --start "$(format_lsn "${segment_start}")" >/dev/null 2>&1; then
+    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
+      --start "$(format_lsn "${position}")" --rmgr Transaction >/dev/null 2>&1 || status=$?
+  fi
+  if ((status == 1)); then echo none; else echo possible; fi
+}
+
+format_lsn() {
+  local position="$1"
+  printf '%X/%X\n' "$((position >> 32))" "$((position & 0xFFFFFFFF))"
+}
+
+# The note waits in etcd until verification on the recovery host lists it.
+set_aside_instance() {
+  local database="$1" instance="$2" directory="$3"
+  local target note
+  target="${directory}/pgdata.set-aside-$(date +%s)"
+  note="${instance} may have had commits that its primary lacks: its data is in ${target} on ${HOST}"
+  # Change: etcdctl put plan-recovery/repairs/<instance> ...
+  run etcdctl_timed put "plan-recovery/repairs/${database}/${instance}" "${note}"
+  # Change: mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>
+  run mv -T -- "${directory}/pgdata" "${target}"
+  run sync -- "${directory}"
+  warn "${note}"
+}
+
+# Once etcd runs again, holds the nodes whose instances a rollback has stopped, and then starts those.
+resume_stopped_instances() {
+  local file scope host node
+  for file in plan-recovery/stopped/*; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    read -r scope host <"${file}"
+    node=$(get_replicated_nodes | jq -c --arg scope "${scope}" 'select(.scope == $scope)')
+    if [[ -n "${node}" ]]; then
+      hold_node "${node}" ''
+      start_instance "${file##*/}" "${host}"
+      poll_until "${DEADLINE_FRESH}" "${file##*/} to start" '/.*' probe_member_key "${scope}" "${file##*/}" || true
+    fi
+    run rm -- "${file}"
+  done
+}
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
 # Prints the services of all databases as a JSON array, or nothing if there are none.
 get_database_services() {
   local service_ids
@@ -1081,15 +1804,72 @@ get_database_services() {
   docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
 
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
 list_deployed_databases() {
-  list_patroni_databases instances/*/configs/patroni.yaml
+  list_patroni_databases
   get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
 }
 
 describe_stopping_instances() {
   local database="$1"
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# network, so psql runs there with an instance's certificate, as Spock does.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local resources connection containers
+  local -a psql_command
+  resources=$(get_database_resources "${database}") || return
+  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
+    | "host=\(.PeerHost) port=\(.PeerPort) "
+      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
+    <<<"${resources}") || return
+  psql_command=(env "PGDATABASE=${database_name}"
+    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  if [[ -n "${containers}" ]]; then
+    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  else
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
+  fi
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data. Ordinary containers cannot attach to a database's network.
+run_beside_instance() {
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines status=0
+  local -a options
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+}
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
 }
 
 # Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
@@ -1117,6 +1897,7 @@ repin_database_services() {
     | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
   if [[ -z "${changes}" ]]; then return 0; fi
   while read -r service old_constraint new_constraint; do
+    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
     run docker_retry service update --detach --no-resolve-image \
       --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
   done <<<"${changes}"
@@ -1165,6 +1946,7 @@ create_swarm_object() {
   local kind="$1" name="$2"
   local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
   debug "run: POST /${kind}s/create for ${name}"
+  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
   status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
     -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
     || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
@@ -1175,11 +1957,13 @@ create_swarm_object() {
   esac
 }
 
-# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
-# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now reported=''
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
@@ -1193,6 +1977,9 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
@@ -1244,24 +2031,80 @@ probe_replicas() {
 hold_service() {
   local service="$1" data_dir="$2"
   local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
-  local saved_delay delay mode
-  local -a labels=()
+  local saved_delay delay mode limits limit
+  local -a changes=()
+  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   saved_delay=$(get_saved_restart_delay "${service}")
   if [[ -z "${saved_delay}" ]]; then
     delay=$(get_service_spec "${service}" '(.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9')
     mode=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))')
-    labels=(--label-add "plan.recovery.env=${delay}s")
-    if [[ -n "${mode}" ]]; then labels+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
+    changes=(--label-add "plan.recovery.env=${delay}s")
+    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
   fi
+  limits=$(get_restart_limits "${service}")
+  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
+  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
   # Docker reads a mount as a CSV record.
   run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
-    "${labels[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+}
+
+# A held task fails until the gate opens. Prints OPTION=VALUE for each setting under which Swarm would give up on it.
+get_restart_limits() {
+  local service="$1"
+  get_service_spec "${service}" '[
+    "restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+    "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+    "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" ")'
 }
 
 # Prints nothing unless the service is held.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
+}
+
+# Prints the host on which a script can restart an instance.
+get_controlling_host() { echo "${RECOVERY_HOST}"; }
+
+get_instance_service() {
+  local instance="$1"
+  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
+}
+
+scale_instance() {
+  local instance="$1" replicas="$2"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service scale <Postgres service>=${replicas}
+  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
+}
+
+start_instance() {
+  local instance="$1"
+  scale_instance "${instance}" 1
+}
+
+restart_instance() {
+  local instance="$1"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service update --force ... <Postgres service>
+  run docker_once service update --force --detach --no-resolve-image "${service}"
+}
+
+# Runs the pg_waldump of the instance's own image, with its data mounted read-only.
+read_wal() {
+  local instance="$1" directory="$2" options=("${@:3}")
+  local database id image mount
+  database=$(jq -r .database <<<"${instance}")
+  id=$(jq -r .id <<<"${instance}")
+  image=$(get_database_resources "${database}" \
+    | jq -er --arg id "${id}" '.["swarm.postgres_service_spec"][$id].spec.TaskTemplate.ContainerSpec.Image') || return 2
+  mount=$(jq -nr --arg source "source=${directory}" '["type=bind", $source, "target=/opt/pgedge/data", "readonly"] | @csv')
+  # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
+  docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
+    --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
 }
 
 # Finds out whether this machine is in the recovery host's Swarm, and sets SWARM_MEMBERSHIP to member, foreign or
@@ -1338,11 +2181,16 @@ require_swarm_token() {
 # This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
 join_swarm() {
   local address='' # Docker then advertises the address from which it reaches the manager
-  if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then address=$(get_advertise_address); fi
+  if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then
+    address="${OPTIONS[--address]:-$(get_advertise_address)}"
+  fi
   jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
     '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
     <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
+  # Rarely: this machine is in another Swarm
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker_retry swarm leave --force; fi
+  # Change: POST http://docker/swarm/join (on Docker's socket)
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   if [[ -s "${SCRATCH}/output" ]]; then
@@ -1392,10 +2240,54 @@ pin_service() {
       changes+=(--constraint-rm "${constraint}")
     fi
   done <<<"${constraints}"
+  # Change: docker service update ... --constraint-add node.id==<node> ${service}
   run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
   if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
+    # Irreversible: docker node demote <old node>
     run docker_once node demote "${old_node}" || true
+    # Irreversible: docker node rm --force <old node>
     run docker_once node rm --force "${old_node}" || true
+  fi
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
   fi
 }
 
@@ -1426,20 +2318,47 @@ get_service_state() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# Requires the inventory's data directory and API port: on other ports, a healthy cluster looks like a lost one.
+# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
 require_service_as_planned() {
-  local container sources port
-  local fix='correct the inventory, and compile again'
+  local container sources environment config
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then return; fi
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
   if ! has_data_dir_among "${sources}"; then
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
-  port=$(jq -r '.Config.Env[] | capture("^PGEDGE_HTTP__PORT=(?<port>.*)").port' <<<"${container}")
-  if [[ -n "${port}" && "${port}" != "${API_URL##*:}" ]]; then
-    die 78 "${SERVICE} serves its API on port ${port}, not ${API_URL##*:}" "${fix}"
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
   fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local mounts
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}" \
+    | map_container_paths "${mounts}"
 }
 
 has_data_dir_among() {
@@ -1456,6 +2375,7 @@ has_data_dir_among() {
 kill_containers() {
   local containers id
   containers=$(get_containers)
+  # Change: docker kill <container> (of ${SERVICE})
   for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
 }
@@ -1468,11 +2388,27 @@ start_returning_service() {
   local replicas
   # Swarm starts a held service by itself, but a rollback may have scaled it down.
   replicas=$(probe_replicas "${SERVICE}")
+  # Rarely: a rollback has scaled it down
+  # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
   if [[ "${replicas}" == 0 ]]; then hold_service "${SERVICE}" "${DATA_DIR}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
+  if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
     die 75 "Docker does not start ${SERVICE}: ${LAST_STATE}" \
       'systemctl restart docker, wait a minute, then run this script again'
+  fi
+}
+
+# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
+# listed newest first, and one that is waiting for the restart delay has no error yet.
+require_no_service_error() {
+  local service="$1"
+  local error
+  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
+    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+  if [[ -n "${error}" ]]; then
+    die 75 "${service} does not start: ${error}" \
+      "correct the cause (docker service logs ${service} may say more), then run this script again"
   fi
 }
 
@@ -1490,13 +2426,16 @@ probe_returning_service() {
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

@@ -4,15 +4,36 @@
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1), after 06-reattach-on-host-3.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
-# Run it again at any time: it verifies again, and reports what is left to do.
+# Run it again at any time: it verifies again, and reports what is left to do. To prove replication and archiving,
+# it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It writes no user data.
 #
 # Options:
 #   --apply   make the changes
+#   --skip-verification DB,DB   list these databases as NOT VERIFIED, without asking their instances
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   preflight:
+#     378   mv {follow_ups,repairs,unknown,advice} $RUN_DIR/...  (into before/, overwriting nothing)
+#    1761   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1763   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#   restart_hosts:
+#    2050   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
+#   close_recovery:
+#    2101   docker node update --label-rm plan.recovery <node>
+#    1853   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
+#    1804   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
+#   verify_databases:
+#     378   mv {follow_ups,repairs,unknown,advice} $RUN_DIR/...  (into before/, overwriting nothing)
+#    1761   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1763   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1618   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -68,9 +89,9 @@ readonly -A SERVICE_OF=(
 )
 readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE=''
-readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='')
+readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='' ['--skip-verification']='DB,DB')
 
-# ---- main: the preflight checks, then the steps. Every change goes through `run`.
+# ---- main: the preflight checks, then the steps.
 
 preflight() {
   local repair_notes
@@ -79,13 +100,14 @@ preflight() {
   load_host_entries
   load_voters
   require_no_old_cluster
+  require_no_cluster_at_former_addresses
   require_hosts_back
   require_healthy_voters
   require_swarm_leader
   select_restarts 'rolling'
   assess_stack_file
   if ((${#RESTARTS[@]} > 0)) || is_corrected_stack_pending; then return; fi
-  if has_marker "${SELF##*/}.done"; then
+  if has_marker "${SELF##*/}.done" && ! is_corrected_inventory_pending; then
     verify_cluster
     report_cluster
     report_databases
@@ -102,7 +124,11 @@ apply() {
   step '8.2, 8.4 Verify every host and every etcd member' verify_cluster
   # Before the databases, so that a broken one never leaves the recovery open.
   step '8.4 Close the recovery' close_recovery
+  # Rarely: the stack file pins replaced nodes
   if is_corrected_stack_pending; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
+  if is_corrected_inventory_pending; then
+    step '8.4 Write the inventory with the new addresses' write_corrected_inventory
+  fi
   step '8.4 Report the fault tolerance' report_cluster
   step '8.3 Verify every database' verify_databases
   if [[ -e plan-recovery/new-swarm ]]; then
@@ -157,11 +183,13 @@ verify_cluster() {
 
 close_recovery() {
   clear_recovery_mark
+  # Rarely: phase 1 has created a new Swarm
   if [[ -e plan-recovery/new-swarm ]]; then restore_database_services; fi
 }
 
 report_cluster() {
   report_fault_tolerance
+  report_moved_servers
   report_stack_file
 }
 
@@ -209,6 +237,12 @@ is_registered() {
   is_listed "${host}" "${REGISTERED_HOSTS}"
 }
 
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
 wait_for_healthy_hosts() {
   local now
   now=$(date +%s)
@@ -222,7 +256,7 @@ wait_for_healthy_hosts() {
 # must also answer itself, or have reported since the given Unix time.
 probe_hosts() {
   local since="$1"
-  local statuses host state updated_at reported api_state
+  local statuses host state updated_at reported api_url api_state
   statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
   for host in "${@:2}"; do
     read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
@@ -231,13 +265,57 @@ probe_hosts() {
       return
     fi
     if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
-    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
+    api_url=$(get_current_url "${host}" "${API_URL_OF["${host}"]:-}")
+    api_state=$(probe_api "${api_url}" 2)
     if [[ "${api_state}" != 'serving' ]]; then
       echo "${host} has not reported since ${updated_at}"
       return
     fi
   done
   echo healthy
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
 }
 
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
@@ -286,6 +364,22 @@ write_file() {
   sync -- "${path%/*}"
 }
 
+# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
+    run mv -T -- "${name}" "${target}/${name}"
+  done
+}
+
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -321,7 +415,7 @@ probe_etcd_health() {
 get_client_url() {
   local host="$1"
   if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
-    echo "${CLIENT_URL_OF["${host}"]}"
+    get_current_url "${host}" "${CLIENT_URL_OF["${host}"]}"
   else
     etcdctl_timed member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
   fi
@@ -351,7 +445,7 @@ get_key_root() {
 get_stored_value() {
   local key="$1"
   local root
-  root=$(get_key_root) || return
+  root="${KEY_ROOT-$(get_key_root)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
@@ -382,8 +476,13 @@ is_listed() {
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
+  require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
   fi
@@ -574,6 +673,107 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
+get_new_address() {
+  local host="$1"
+  local former="${ADDRESSES_OF["${host}"]:-}" current address
+  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
+    echo "${OPTIONS[--address]}"
+    return
+  fi
+  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
+    return 0
+  fi
+  current=$(get_host_field "${host}" '.peer_addresses[]?')
+  for address in ${current}; do
+    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+  done
+  echo "${current%%$'\n'*}"
+}
+
+# Prints one of a host's URLs from the inventory, at the address that the host has now.
+get_current_url() {
+  local host="$1" url="$2"
+  local address
+  address=$(get_new_address "${host}")
+  if [[ -n "${address}" ]]; then get_url_at "${url}" "${address}"; else echo "${url}"; fi
+}
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each server that has moved.
+list_moved_servers() {
+  local host address
+  for host in "${SERVERS[@]}"; do
+    address=$(get_new_address "${host}")
+    if [[ -n "${address}" ]]; then echo "${host} ${ADDRESSES_OF["${host}"]%% *} ${address}"; fi
+  done
+}
+
+# A moved server is a member again, so nothing else would notice its old machine in the old cluster.
+require_no_cluster_at_former_addresses() {
+  local moved host former has_leader
+  moved=$(list_moved_servers)
+  if [[ -z "${moved}" ]]; then return 0; fi
+  while read -r host former _; do
+    has_leader=$(probe_leader "${CLIENT_URL_OF["${host}"]}" </dev/null)
+    if [[ "${has_leader}" == 'yes' ]]; then
+      die 78 "split brain: the old cluster is running at ${former}, the former address of ${host}" \
+        'power that machine off, then run this script again'
+    fi
+  done <<<"${moved}"
+}
+
+# Copies standard input, with the new address of each moved server on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local moved former address program=''
+  moved=$(list_moved_servers)
+  while read -r _ former address; do
+    if [[ -z "${former}" ]]; then continue; fi
+    program+="/${line_pattern}/s/([\"' =,[])${former//./\\.}([]\"' ,}\\r]|\$)/\\1${address}\\2/g;"
+  done <<<"${moved}"
+  sed -E "${program}"
+}
+
+# Prints the bundle's inventory with the new addresses, or nothing if no server has moved.
+get_corrected_inventory() {
+  local moved file
+  moved=$(list_moved_servers)
+  if [[ -z "${moved}" ]]; then return 0; fi
+  for file in "${SELF%/*}"/{,../}inventory.json; do
+    if [[ -f "${file}" ]]; then
+      replace_former_addresses . <"${file}"
+      return
+    fi
+  done
+}
+
+is_corrected_inventory_pending() {
+  local corrected
+  corrected=$(get_corrected_inventory)
+  [[ -n "${corrected}" && "${corrected}" != "$(cat plan-recovery/inventory.json 2>/dev/null)" ]]
+}
+
+write_corrected_inventory() {
+  local corrected
+  corrected=$(get_corrected_inventory)
+  run write_file plan-recovery/inventory.json <<<"${corrected}"
+}
+
+report_moved_servers() {
+  local moved
+  moved=$(list_moved_servers | awk '{ print $1 " to " $3 }' | paste -sd ,)
+  if [[ -n "${moved}" ]]; then
+    warn "servers have moved: ${moved//,/, }. This bundle cannot see them in another quorum loss. Once the recovery is \
+finished, compile ${DATA_DIR}/plan-recovery/inventory.json, and set up every server with the new bundle"
+  fi
+}
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -751,9 +951,21 @@ poll_until() {
 # Like poll_until, but exits when the time is up.
 wait_for() {
   local limit="$1" subject="$2"
-  if ! poll_until "$@"; then
-    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
+wait_for_service() {
+  local service="$1" limit="$2" subject="$3"
+  if ! poll_until "${@:2}"; then
+    require_no_service_error "${service}"
+    die_waiting "${limit}" "${subject}"
   fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
@@ -800,6 +1012,31 @@ require_commands() {
   done
 }
 
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
   api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
@@ -832,12 +1069,18 @@ list_lost_instances() {
     done
 }
 
+# Prints a database's tasks as a JSON array, oldest first, or fails.
+get_database_tasks() {
+  local database="$1"
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+}
+
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
 # only the task history tells them apart. An update starts every instance again.
 list_stopped_instances() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nr '
-    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
+  get_database_tasks "${database}" | jq -nr '
+    reduce (input[] | select(.status == "completed")) as $task ([];
       if $task.type == "stop_instance" then . + [$task.instance_id]
       elif $task.type == "start_instance" then . - [$task.instance_id]
       elif $task.type | IN("create", "update") then []
@@ -846,9 +1089,12 @@ list_stopped_instances() {
 }
 
 # Prints what earlier scripts recorded about a database, or an empty record:
-#   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
-#   voters   the etcd members at the last update, which are the only ones in patroni.yaml
-#   deleted  the complete spec of a database that had no node left, from the moment its deletion began
+#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
+#   voters          the etcd members at the last update, which are the only ones in patroni.yaml
+#   moved           the servers whose new addresses that update has put into patroni.yaml
+#   update          the update that these scripts have sent, until it has succeeded
+#   first_backups   the nodes that have a new backup repository, and no backup in it yet
+#   deleted         the complete spec of a database that had no node left, from the moment its deletion began
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
   local database="$1" database_file="$2"
@@ -862,6 +1108,134 @@ die_unreadable() {
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
 
+# Prints jq definitions that judge one node's instances. Each finding has a text and one of these kinds:
+#   problem      it is broken
+#   unknown      it could not be verified
+#   excused      it could not be verified, for a reason that the operator knows of
+# A finding with `repair` also means that rows may be missing, even after its cause has been fixed. One that
+# `is_final` is reported at once, because waiting could only hide it.
+get_instance_rules() {
+  # shellcheck disable=SC2016  # jq variables
+  echo '
+    def problem($text): {kind: "problem", $text};
+    def unknown($text): {kind: "unknown", $text};
+    def excused($text): {kind: "excused", $text};
+    def listed($ids): IN(.id; $ids / "\n" | .[]);
+
+    def judge_silence($has_primary):
+      if listed($quarantined) then problem("\(.id) is waiting for its data to be checked: run bash recover.sh on \(.host_id)")
+      elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
+      elif listed($failed) then excused("\(.id) had failed before the recovery")
+      elif listed($lost) and $has_primary then
+        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --writes-paused")
+      elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
+      elif .status | IN("available", "backing_up") then
+        unknown("could not query \(.id) from \($host): plan-recovery/log says why")
+      else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
+
+    def judge_replica($primary):
+      if .is_contained == false then
+        problem("\(.id) has commits that its primary \($primary.id) lacks: see Databases in the manual")
+        + {is_final: true, repair: "\(.id) had commits that its primary \($primary.id) lacked"}
+      elif IN(.id; $primary.state.replicas[]) | not then
+        problem("\(.id) does not stream from \($primary.id): check Patroni on \(.host_id)")
+      elif .has_caught_up == false then problem("\(.id) lacks the latest commits of \($primary.id): it may be catching up")
+      elif .is_contained and .has_caught_up then empty
+      else unknown("could not compare the commits of \(.id) and \($primary.id)") end;
+
+    def judge_archiving:
+      if .state.is_archiving | not then problem("\(.id) has backups, but its archive_command does not run pgBackRest")
+      elif .archived == false then problem("\(.id) cannot archive its WAL: check its Postgres log and its repository")
+      elif .archived then empty
+      else unknown("could not tell whether \(.id) archives its WAL") end;'
+}
+
+# Prints jq definitions that judge the replication between primaries.
+get_replication_rules() {
+  # shellcheck disable=SC2016  # jq variables
+  echo '
+    def judge_subscription($provider; $had_failed):
+      $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
+      | "replication from \($from) to \($to)" as $subject
+      | if all(., $provider; .state.has_spock) | not then problem("\($subject) is missing, because Spock is not installed")
+        elif .spock and $subscription == null then
+          if $had_failed then excused("\($subject) is missing") else problem("\($subject) is missing: update the database") end
+        elif .spock and .received and $provider.spock and $provider.sync_event | not then unknown("could not test \($subject)")
+        elif IN($subscription.slot; $provider.spock.slots[]) | not then
+          problem("\($subject) is down, because \($from) has no slot \($subscription.slot): see Databases in the manual")
+          + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
+        elif .spock.progress[$from].lsn > $provider.sync_event then
+          problem("\($to) is ahead of the WAL of \($from), and skips its changes: see Databases in the manual")
+          + {is_final: true, repair: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"}
+        elif .received[$from].lsn < $provider.first_sync_event then
+          problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
+        else {kind: "proven"} end;
+
+    # A table that is replicated anywhere must be in the same sets everywhere.
+    def judge_tables:
+      map(select(.spock)) | ([.[].spock.tables[]] | unique) as $all
+      | .[] | .node_name as $node | ($all - .spock.tables) | select(. != [])
+      | (.[:3] | map("\(.name) (\(.set))") | join(", ")) + (if length > 3 then " and \(length - 3) more" else "" end)
+      | problem("\($node) does not replicate \(.) as other nodes do: see spock.tables, and spock.repset_add_table")
+        + {repair: "other nodes may be missing rows of \($node), which did not replicate \(.)"};'
+}
+
+# Reads a database and then its evidence, and prints its row of the table. Each argument lists ids, one per line.
+assess_database() {
+  local failed_before="$1" stopped="$2" lost="$3" quarantined="$4" held="$5"
+  local rules
+  rules="$(get_instance_rules) $(get_replication_rules)"
+  # shellcheck disable=SC2016  # jq variables
+  jq -nc --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" \
+    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${rules}"'
+    def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
+    def texts($kind): map(select(.kind == $kind).text);
+
+    input | . as $database | input as $evidence
+    | [.instances[]? | {id, host_id, node_name, error, status: .state} + $evidence[.id]] as $instances
+    | ($instances | map(select(.state.is_primary))) as $primaries
+    | (.state == "failed" and listed($failed)) as $had_failed
+    | [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)
+      | judge_subscription($provider; $had_failed)] as $subscriptions
+    | [$instances[] | select(.state and (.state.is_primary | not)) | .node_name as $node
+      | first($primaries[] | select(.node_name == $node)) as $primary | [judge_replica($primary)]] as $replicas
+
+    | def judge_node:
+        .name as $node | ($instances | map(select(.node_name == $node))) as $members
+        | ($primaries | map(select(.node_name == $node))) as $own
+        | if {id: "\($database.id):\($node)"} | listed($held) then
+            problem("\($node) is held without a primary: run bash recover.sh, which says what it is waiting for")
+          elif $members == [] and $had_failed then empty
+          elif ($own | length) > 1 or ($own == [] and all($members[]; .state)) then
+            problem("\($node) has \($own | length) primaries: check patronictl list on its hosts")
+          elif $own == [] and any($members[]; .state) then unknown("no instance of \($node) that answers is a primary")
+          elif .backup_config // $database.spec.backup_config then $own[] | judge_archiving
+          else empty end;
+      # Since Control Plane 0.11, a stopped instance makes its database degraded.
+      def judge_status:
+        if $had_failed then excused("the database had failed before the recovery")
+        elif .state == "available" or (.state == "degraded" and any($instances[]; .state | not)) then
+          .service_instances[]? | select(.state != "running")
+          | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
+        else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
+
+    [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
+      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries | judge_tables)] as $findings
+    | (.spec.nodes | length) as $nodes
+    | {
+      id,
+      primaries: ($primaries | length | ratio($nodes)),
+      replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
+      replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
+      down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
+      problems: ($findings | texts("problem")),
+      unknowns: ($findings | texts("unknown")),
+      excuses: ($findings | texts("excused")),
+      is_final: any($findings[]; .is_final),
+      new_repairs: [$findings[].repair | values]
+    }'
+}
+
 # Prints the databases that are deployed but unknown to the Control Plane.
 list_unknown_databases() {
   local known deployed
@@ -870,12 +1244,16 @@ list_unknown_databases() {
   jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
 }
 
-# Prints the database id in each patroni.yaml that exists. Its scope is DATABASE:NODE.
-list_patroni_databases() {
-  local config_files=("$@")
+# Prints the database of each instance on this host. A scope is DATABASE:NODE.
+list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
+
+# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
+list_local_instances() {
   local file
-  for file in "${config_files[@]}"; do
-    if [[ -f "${file}" ]]; then sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"; fi
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}"
+    fi
   done
 }
 
@@ -887,26 +1265,259 @@ describe_created_database() {
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
 
-# The API cannot delete a database whose instances no longer exist, until its resource state stops listing them.
 print_deletion_commands() {
   local database="$1"
-  local key commands tls_options=''
-  key="$(get_key_root)/resource_state/${database}"
-  if ((${#API_TLS[@]} > 0)); then printf -v tls_options '%q ' "${API_TLS[@]}"; fi
-  commands=$(
-    cat <<EOF
-Only if database ${database} was deleted after the backup, run this as root to delete its entry again:
-    cd ${DATA_DIR@Q} && export PATH=${PATH@Q}
-    export ETCDCTL_ENDPOINTS=${ETCDCTL_ENDPOINTS@Q} ETCDCTL_CACERT=certificates/ca.crt
-    export ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
-    export ETCDCTL_USER="\$(jq -r '.etcd_username + ":" + .etcd_password' generated.config.json)"
-    etcdctl get -w json ${key@Q} | jq -r '.kvs[0].value' | base64 -d | gzip -cdf |
-      jq -c '.state.resources |= with_entries(select(.key | test("^monitor|^scheduler|patroni_cluster")))' |
-      etcdctl put ${key@Q}
-    curl ${tls_options}-g -X DELETE '${RECOVERY_API}/v1/databases/${database}?force=true'
-EOF
-  )
-  info "${commands}"
+  info "Only if database ${database} was deleted after the backup, run: bash recover.sh --delete-database ${database}"
+}
+
+# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
+get_instances() {
+  local root values value
+  root=$(get_key_root) || return
+  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
+    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# Prints SQL that returns the state of an instance:
+#   is_primary, timeline, position   where it is in its WAL
+#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
+#   is_replaying it has WAL left to apply, so it may hold more than it shows
+#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
+#   replicas     the instances that stream from it
+get_state_query() {
+  echo "WITH xids AS (
+      SELECT n, (n % 4294967296)::text AS id
+      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(next - 100000, next - 1) AS n
+      WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
+    commits AS (
+      SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
+    latest AS (
+      (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
+    SELECT jsonb_build_object(
+      'is_primary', NOT pg_is_in_recovery(),
+      'timeline', timeline,
+      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+      'history', encode(sha256(pg_read_binary_file(
+        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
+      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
+        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
+      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
+      'has_spock', EXISTS (SELECT FROM pg_extension WHERE extname = 'spock'),
+      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
+    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline"
+}
+
+# Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
+ask_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local answer
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${SCRATCH}/error" </dev/null) \
+    && jq -nc input <<<"${answer}" 2>/dev/null; then
+    return 0
+  fi
+  debug "could not query ${instance}: $(<"${SCRATCH}/error")"
+  echo null
+}
+
+get_instance_state() {
+  local database="$1" instance="$2" database_name="$3"
+  local sql
+  sql=$(get_state_query)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
+}
+
+# Prints true if an instance has the commits of another, false if it lacks one, or null if that cannot be told.
+# Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
+probe_commits() {
+  local database="$1" instance="$2" commits="$3"
+  if [[ "${commits}" == 'null' ]]; then
+    echo null
+    return
+  fi
+  ask_instance "${database}" "${instance}" postgres "SELECT to_jsonb(bool_and(
+      extract(epoch FROM pg_xact_commit_timestamp(key::xid))::text IS NOT DISTINCT FROM value))
+    FROM jsonb_each_text('${commits}')"
+}
+
+# Prints SQL that returns what a node has received from each provider, as {PROVIDER: {...}}:
+#   lsn            the position in the provider's WAL. Spock 6 has renamed its column
+#   committed_at   the last commit according to spock.progress, which can miss the final second
+#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
+get_progress_query() {
+  echo "WITH applied AS (
+      SELECT c.roident, max(c.timestamp) AS at
+      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(greatest(next - 100000, 3), next) AS id,
+        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+      WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
+    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
+      'lsn', greatest(coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn, o.remote_lsn)
+        - '0/0',
+      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text))
+    FROM spock.subscription s
+    JOIN spock.node n ON n.node_id = s.sub_origin
+    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
+    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
+    LEFT JOIN applied a ON a.roident = n.node_id"
+}
+
+# Prints the evidence about a database, given the API's description of it, as {ID: {SUBJECT: ANSWER}}:
+#   state          see get_state_query
+#   spock          of a primary: see get_spock_query
+#   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
+#   received       of a primary: how far it has got in the WAL of each other node since
+#   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
+#   has_caught_up  of a replica: whether it has the primary's commits
+#   is_contained   of a replica: whether the primary has its latest commits
+collect_evidence() {
+  local database_file="$1"
+  local database name instances primaries instance
+  database=$(jq -r .id "${database_file}")
+  : >>"${SCRATCH}/evidence-${database}"
+  name=$(jq -r .spec.database_name "${database_file}")
+  instances=$(jq -r '.instances[]?.id' "${database_file}")
+  for instance in ${instances}; do
+    get_instance_state "${database}" "${instance}" "${name}" \
+      | add_evidence "${database}" "${instance}" state
+  done
+  primaries=$(get_evidence "${database}" | jq -r 'to_entries[] | select(.value.state.is_primary).key')
+  if jq -e '.spec.nodes | length > 1' "${database_file}" >/dev/null; then
+    collect_replication_evidence "${database}" "${name}" "${primaries}"
+  fi
+  collect_replica_evidence "${database_file}"
+  collect_archive_evidence "${database_file}"
+  get_evidence "${database}"
+}
+
+add_evidence() {
+  local database="$1" instance="$2" subject="$3"
+  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' >>"${SCRATCH}/evidence-${database}"
+}
+
+# A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
+# because on a busy database the others never reach the newest.
+get_evidence() {
+  local database="$1"
+  jq -sc 'reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
+    | .[$key].first_sync_event //= $value.sync_event
+    | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' \
+    "${SCRATCH}/evidence-${database}"
+}
+
+# Prints SQL that returns a node's replicated tables with their sets, its subscriptions with the slot that each needs on
+# its provider, its own usable slots, and its progress.
+get_spock_query() {
+  local progress
+  progress=$(get_progress_query)
+  echo "SELECT jsonb_build_object(
+    'tables', ARRAY(SELECT jsonb_build_object('name', format('%I.%I', nspname, relname), 'set', set_name)
+      FROM spock.tables WHERE set_name IS NOT NULL),
+    'subscriptions', (SELECT jsonb_object_agg(node_name, jsonb_build_object('slot', sub_slot_name))
+      FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
+    'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+    'progress', (${progress}))"
+}
+
+# Each node sends a sync event, which writes no user data, and every other node must get past it. Their positions are
+# read first, because one that is ahead of its provider would pass without receiving anything.
+collect_replication_evidence() {
+  local database="$1" name="$2" primaries="$3"
+  local instance sql
+  sql=$(get_spock_query)
+  for instance in ${primaries}; do
+    ask_instance "${database}" "${instance}" "${name}" "${sql}" \
+      | add_evidence "${database}" "${instance}" spock
+  done
+  for instance in ${primaries}; do
+    ask_instance "${database}" "${instance}" "${name}" "SELECT spock.sync_event() - '0/0'" \
+      | add_evidence "${database}" "${instance}" sync_event
+  done
+  sql=$(get_progress_query)
+  for instance in ${primaries}; do
+    ask_instance "${database}" "${instance}" "${name}" "${sql}" \
+      | add_evidence "${database}" "${instance}" received
+  done
+}
+
+# A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
+collect_replica_evidence() {
+  local database_file="$1"
+  local database pairs primary replica primary_commits replica_commits
+  database=$(jq -r .id "${database_file}")
+  pairs=$(get_evidence "${database}" | jq -r --slurpfile database "${database_file}" '. as $evidence
+    | $database[0].instances // [] | map(. + $evidence[.id] | select(.state | objects)) | group_by(.node_name)[]
+    | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
+    | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"')
+  if [[ -z "${pairs}" ]]; then return 0; fi
+  while read -r primary replica primary_commits replica_commits; do
+    probe_commits "${database}" "${replica}" "${primary_commits}" \
+      | add_evidence "${database}" "${replica}" has_caught_up
+    probe_commits "${database}" "${primary}" "${replica_commits}" \
+      | add_evidence "${database}" "${replica}" is_contained
+  done <<<"${pairs}"
+}
+
+# The archiver's counters say nothing on an idle database, so each primary closes a WAL segment and waits for it.
+collect_archive_evidence() {
+  local database_file="$1"
+  local database primaries instance
+  database=$(jq -r .id "${database_file}")
+  primaries=$(get_evidence "${database}" \
+    | jq -r 'to_entries[] | select(.value.state | .is_primary and .is_archiving).key')
+  for instance in ${primaries}; do
+    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived
+  done
+}
+
+# Prints true, false or null.
+prove_archiving() {
+  local database="$1" instance="$2"
+  local segment
+  segment=$(ask_instance "${database}" "${instance}" postgres 'SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))')
+  if [[ "${segment}" == 'null' ]]; then
+    echo null
+    return
+  fi
+  poll_until "${DEADLINE_ETCD}" "${instance} to archive its WAL" 'true' ask_instance "${database}" "${instance}" postgres \
+    "SELECT to_jsonb(NOT EXISTS (SELECT FROM pg_ls_archive_statusdir()
+      WHERE name LIKE '%.ready' AND name <= '${segment//\"/}.ready'))" || true
+  echo "${LAST_STATE}"
+}
+
+# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
+get_quarantined_instances() {
+  local records
+  records=$(get_keys_below plan-recovery/quarantine/) || return
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+    | select($record and $record.created_at == .created_at) | . + $record'
+}
+
+# Prints what host removals have left to do for a database, one item per line.
+list_missing_redundancy() {
+  local database="$1" database_file="$2" voters="$3"
+  local retired
+  retired=$(etcdctl_timed get --prefix --keys-only plan-recovery/retired/) || return
+  get_removal_record "${database}" "${database_file}" \
+    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg retired "${retired}" '
+      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
+      | (($removed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
+          | "\(.) was removed: once it has joined again, run bash recover.sh here"),
+        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
+          | "Patroni does not know etcd member \(.): run bash recover.sh here"),
+        (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
+          | "\(.) has no backup yet: run bash recover.sh here")'
 }
 
 # Verification repeats the note until the operator deletes its file.
@@ -916,39 +1527,33 @@ add_repair_note() {
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
 }
 
-# Prints what host removals have left to do for a database, one item per line.
-list_database_follow_ups() {
-  local database="$1" voters="$2"
-  local database_file="${SCRATCH}/sampled-${database}.json"
-  get_removal_record "${database}" "${database_file}" \
-    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg host "${HOST}" '
-      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
-      | ($removed[] | "\(.) was removed: once it has joined again, run if-needed/re-add-\(.)-on-\($host).sh"),
-        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
-          | "Patroni does not know etcd member \(.): run if-needed/re-add-\(.)-on-\($host).sh")'
-}
-
-# Prints the repair notes of a database, and what to do about them.
+# Prints the repair notes of a database: those in its file, and the new ones in its row.
 list_repairs() {
-  local database="$1"
-  local file="${DATA_DIR}/plan-recovery/repairs/${database}"
-  if [[ ! -e "${file}" ]]; then return 0; fi
-  sort -u -- "${file}"
-  echo "repair the nodes with pgEdge ACE (table-diff, then table-repair), then delete ${file}"
+  local row="$1"
+  local file
+  file="${DATA_DIR}/plan-recovery/repairs/$(jq -r .id <<<"${row}")"
+  {
+    if [[ -e "${file}" ]]; then cat -- "${file}"; fi
+    jq -r '.new_repairs[]?' <<<"${row}"
+  } | sort -u | awk -v file="${file}" '{ print }
+    END { if (NR) print "copy the missing rows, between nodes with pgEdge ACE (table-diff, then table-repair), then delete " file }'
 }
 
 # Prints the rows of the final table.
 build_database_report() {
-  local rows row database voters follow_ups repairs unknown advice
-  rows=$(sample_databases)
+  local rows row database voters set_aside follow_ups repairs unknown advice
+  rows=$(prove_databases)
   if [[ -n "${rows}" ]]; then
     voters=$(get_voters)
+    set_aside=$(get_keys_below plan-recovery/repairs/)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
-      follow_ups=$(list_database_follow_ups "${database}" "${voters}")
-      repairs=$(list_repairs "${database}")
+      follow_ups=$(list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}")
+      row=$(jq -c --argjson notes "${set_aside}" \
+        '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
+      repairs=$(list_repairs "${row}")
       jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
-        '.notes += $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
+        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
     done <<<"${rows}"
   fi
   has_marker from-backup || return 0
@@ -963,8 +1568,9 @@ build_database_report() {
 format_database_table() {
   jq -sr '
     [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-      (.[] | (.problems + .notes) as $items
-        | [.id, if .problems != [] then "BROKEN" elif .needs_repair then "REPAIR" else "ok" end,
+      (.[] | (.problems + .unknowns + .notes) as $items
+        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
+          elif .needs_repair then "REPAIR" else "ok" end,
           (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
           ($items[1:][] | ["", "", "", "", "", .]))]
     | (transpose | map(map(length) | max + 2)) as $widths
@@ -990,161 +1596,106 @@ report_databases() {
   while IFS= read -r line; do info "${line}"; done <<<"${table}"
 }
 
-# A subscription that gets a new slot looks healthy again, but never receives the rows that were written meanwhile.
-# Prints a database and a note for each subscription that is down, unless it has been noted.
+# A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.
+# Prints a database and a note for each such finding, unless it has been noted.
 list_new_repair_notes() {
   local notes database note
-  notes=$(jq -r '.id as $id | .subscriptions[]? | select(.status == "down")
-    | "\($id) \(.subscriber) may be missing rows of \(.provider), because its subscription was down"' \
-    <<<"${DATABASE_ROWS}")
+  notes=$(jq -r '"\(.id) \(.new_repairs[]?)"' <<<"${DATABASE_ROWS}")
   if [[ -z "${notes}" ]]; then return 0; fi
   while read -r database note; do
     if ! grep -qsxF -- "${note}" "plan-recovery/repairs/${database}"; then echo "${database} ${note}"; fi
   done <<<"${notes}"
 }
 
-note_broken_subscriptions() {
-  local notes database note
+save_repair_notes() {
+  local notes database note keys key
   notes=$(list_new_repair_notes)
   if [[ -z "${notes}" ]]; then return 0; fi
   while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
+  # Notes from other hosts have now moved to the file, which the operator can delete.
+  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --arg saved "${notes}" \
+    'to_entries[] | select(.value | inside($saved)).key')
+  # Change: etcdctl del plan-recovery/repairs/<instance>
+  for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
 }
 
 require_healthy_databases() {
-  local broken unfinished
+  local broken unverified unfinished
   broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
   if [[ -n "${broken}" ]]; then
     die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
       'follow the table above, then run this script again'
+  fi
+  unverified=$(jq -sr 'map(select(any(.unknowns[]?; .)).id) | join(",")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${unverified}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
+      "run this script again. If they cannot be queried from ${HOST}, check them yourself and add --skip-verification ${unverified}"
   fi
   unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
   if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
 }
 
 verify_databases() {
-  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has sampled them in its preflight checks
-  note_broken_subscriptions
+  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has verified them in its preflight checks
+  # Rarely: rows may be missing
+  save_repair_notes
   require_healthy_databases
 }
 
-# Reads a database from standard input and prints its row of the table. Problems fail verification and notes
-# do not. Each argument lists ids, one per line.
-assess_database() {
-  local failed_before="$1" stopped="$2" lost="$3"
-  jq -c --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" --arg host "${HOST}" '
-    def listed($ids): IN(.id; $ids / "\n" | .[]);
-    def running: IN(.state; "available", "backing_up") and (.postgres.version or (.error // "") == "");
-    def excused: (running | not) and (listed($stopped) or listed($failed));
-    def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
-
-    [.instances[]?] as $instances
-    | [.spec.nodes[].name] as $nodes
-    | ($instances | map(select(running and .postgres.role == "primary"))) as $primaries
-    | ($instances | any(.spock.version)) as $spock
-    | [$primaries[] | select($spock) | . as $subscriber
-      | ($primaries[].node_name | select(. != $subscriber.node_name)) as $provider
-      | {$provider, subscriber: .node_name,
-        status: (first(.spock.subscriptions[]? | select(.provider_node == $provider).status) // "missing")}
-    ] as $subscriptions
-    | (.state == "failed" and listed($failed)) as $had_failed
-
-    | def state_problems:
-        # Since Control Plane 0.11, a stopped instance makes its database degraded.
-        select(.state == "available" or $had_failed
-          or (.state == "degraded" and any($instances[]; running | not)) | not)
-        | "the database is \(.state): see GET /v1/databases/\(.id)/tasks";
-      def instance_problems:
-        $instances[] | select(running or excused | not)
-        | if listed($lost) and $primaries != [] then
-            "\(.id) has no data on \($host): mount its disk, or rebuild it with if-needed/re-add-\($host)-on-\($host).sh"
-          elif listed($lost) then "\(.id) has no data on \($host): mount its disk, or restore a database backup"
-          else "\(.id) is \(.state)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)" end;
-      def node_problems:
-        $nodes[] as $node | ($instances | map(select(.node_name == $node))) as $members
-        | ($primaries | map(select(.node_name == $node)) | length) as $count
-        | select($count != 1 and (any($members[]; running) or ($members == [] and ($had_failed | not))))
-        | "\($node) has \($count) primaries: check patronictl list on its hosts";
-      def subscription_problems:
-        $subscriptions[] | select(.status == "replicating" or (.status == "missing" and $had_failed) | not)
-        | "replication from \(.provider) to \(.subscriber) is \(.status): check the Postgres log of \(.subscriber), "
-          + "and see Databases in the runbook";
-      def service_problems:
-        .service_instances[]? | select(.state == "running" or $had_failed | not)
-        | "service \(.service_id) is \(.state): check its log on \(.host_id)";
-
-    {
-      id,
-      primaries: ($primaries | ratio($nodes | length)),
-      replicas: (([.spec.nodes[].host_ids[1:][]] | length) as $total
-        | $instances | map(select(running)) - $primaries | ratio($total)),
-      replication: ($subscriptions | map(select(.status == "replicating"))
-        | ratio(if $spock then $nodes | length | . * (. - 1) else 0 end)),
-      $subscriptions,
-      down: ($instances != [] and all($instances[]; running or excused | not)),
-      problems: [state_problems, instance_problems, node_problems, subscription_problems, service_problems],
-      notes: [
-        (select($had_failed) | "the database had failed before the recovery"),
-        ($instances[] | select(excused)
-          | if listed($stopped) then "\(.id) was stopped on purpose: start it when you need it"
-            else "\(.id) had failed before the recovery" end)]
-    }'
-}
-
-# Prints the current row of every database. Fails if anything could not be read.
-get_database_rows() {
-  local databases database response stopped lost failed_before=''
+# Prints the current row of a database. Fails if the API or etcd could not be read.
+get_database_row() {
+  local database="$1"
+  local file="${SCRATCH}/sampled-${database}.json" evidence stopped='' lost='' quarantined='' held='' failed_before=''
   if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
-  databases=$(list_databases) || return
-  for database in ${databases}; do
-    response=$(get_database "${database}") || return
-    echo "${response}" >"${SCRATCH}/sampled-${database}.json"
-    stopped='' lost=''
-    if jq -e 'any(.instances[]?; .state != "available")' <<<"${response}" >/dev/null; then
-      stopped=$(list_stopped_instances "${database}") || return
-      lost=$(list_lost_instances "${database}") || return
-    fi
-    assess_database "${failed_before}" "${stopped}" "${lost}" <<<"${response}" || return
-  done
+  get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
+  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
+    jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
+    return
+  fi
+  evidence=$(collect_evidence "${file}") || return
+  if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
+    held=$(get_keys_below plan-recovery/holds/ | jq -r 'keys[]') || return
+  fi
+  if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
+    stopped=$(list_stopped_instances "${database}") || return
+    lost=$(list_lost_instances "${database}") || return
+    quarantined=$(get_quarantined_instances | jq -r .id) || return
+  fi
+  cat -- "${file}" - <<<"${evidence}" \
+    | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
 }
 
-# Reads all samples so far, each an array of rows, and prints the rows to report. A broken subscription shows
-# as replicating whenever its worker restarts, so a database with subscriptions needs 6 good samples in a row,
-# or 12 once one was seen down. Until then it is unconfirmed, and keeps the row of its last bad sample.
-summarize_samples() {
-  jq -sc '[last[].id as $id | map(.[] | select(.id == $id))
-    | (if last.subscriptions == [] then 1 elif any(.[].subscriptions[]; .status == "down") then 12
-      else 6 end) as $needed
-    | .[-$needed:] | map(select(.problems != [])) as $bad
-    | ($bad[-1] // last) + {unconfirmed: (last.problems == [] and ($bad != [] or length < $needed))}]'
+# Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
+# may still be starting or catching up.
+prove_databases() {
+  local deadline databases database row pending reported=''
+  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
+  databases="${LAST_STATE}"
+  while [[ -n "${databases}" ]]; do
+    pending=''
+    for database in ${databases}; do
+      row=$(get_database_row "${database}" 2>/dev/null) || row=''
+      if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
+        echo "${row}"
+      elif (($(get_uptime) < deadline)); then
+        pending+="${pending:+ }${database}"
+      elif [[ -n "${row}" ]]; then
+        echo "${row}"
+      else
+        die_unreadable_databases
+      fi
+    done
+    databases="${pending}"
+    if [[ -z "${pending}" ]]; then break; fi
+    if [[ "${pending}" != "${reported}" ]]; then info "Waiting for the instances and subscriptions of ${pending// /, }"; fi
+    reported="${pending}"
+    sleep 5
+  done | jq -sc 'sort_by(.id)[]'
 }
 
-# Samples the databases until all are confirmed healthy or the deadline passes, and prints their rows.
-sample_databases() {
-  local samples_file="${SCRATCH}/database-samples" started now rows summary waiting reported=''
-  local -r interval=5 # The Control Plane refreshes an instance's status this often.
-  # A database that looks healthy at the deadline may finish its samples, however slow the API is.
-  local extra_samples=12
-  : >"${samples_file}"
-  started=$(get_uptime)
-  while true; do
-    now=$(get_uptime)
-    if rows=$(get_database_rows 2>/dev/null); then
-      jq -sc . <<<"${rows}" >>"${samples_file}"
-      summary=$(summarize_samples <"${samples_file}")
-      waiting=$(jq -r --argjson left "$((started + DEADLINE_FRESH - now))" \
-        'map(select(.unconfirmed or (.problems != [] and $left > 0)).id) | join(", ")' <<<"${summary}")
-      if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH && extra_samples-- == 0)); then break; fi
-      if [[ "${waiting}" != "${reported}" ]]; then info "Watching the instances and subscriptions of ${waiting}"; fi
-      reported="${waiting}"
-    elif ((now - started >= DEADLINE_FRESH)); then
-      die 75 "could not read the databases from ${RECOVERY_API}" \
-        'check the Control Plane log, then run this script again'
-    fi
-    sleep "${interval}"
-  done
-  jq -c '.[] | if .unconfirmed and .problems == []
-    then .problems = ["too few samples to confirm replication"] else . end' \
-    <<<"${summary}"
+die_unreadable_databases() {
+  die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
 }
 
 # Prints the services of all databases as a JSON array, or nothing if there are none.
@@ -1157,15 +1708,72 @@ get_database_services() {
   docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
 
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
 list_deployed_databases() {
-  list_patroni_databases instances/*/configs/patroni.yaml
+  list_patroni_databases
   get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
 }
 
 describe_stopping_instances() {
   local database="$1"
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# network, so psql runs there with an instance's certificate, as Spock does.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local resources connection containers
+  local -a psql_command
+  resources=$(get_database_resources "${database}") || return
+  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
+    | "host=\(.PeerHost) port=\(.PeerPort) "
+      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
+    <<<"${resources}") || return
+  psql_command=(env "PGDATABASE=${database_name}"
+    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  if [[ -n "${containers}" ]]; then
+    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  else
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
+  fi
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data. Ordinary containers cannot attach to a database's network.
+run_beside_instance() {
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines status=0
+  local -a options
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+}
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
 }
 
 # Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
@@ -1193,6 +1801,7 @@ repin_database_services() {
     | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
   if [[ -z "${changes}" ]]; then return 0; fi
   while read -r service old_constraint new_constraint; do
+    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
     run docker_retry service update --detach --no-resolve-image \
       --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
   done <<<"${changes}"
@@ -1241,6 +1850,7 @@ create_swarm_object() {
   local kind="$1" name="$2"
   local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
   debug "run: POST /${kind}s/create for ${name}"
+  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
   status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
     -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
     || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
@@ -1251,11 +1861,13 @@ create_swarm_object() {
   esac
 }
 
-# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
-# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now reported=''
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
@@ -1269,6 +1881,9 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
@@ -1304,7 +1919,7 @@ get_saved_restart_delay() {
 # Updates a service with the given options, and removes its hold if it has one.
 release_service() {
   local service="$1"
-  local saved_delay saved_mode
+  local saved_delay saved_mode limits limit
   local -a changes=("${@:2}")
   saved_delay=$(get_saved_restart_delay "${service}")
   if [[ -n "${saved_delay}" ]]; then
@@ -1316,6 +1931,9 @@ release_service() {
     else
       changes+=(--env-rm PGEDGE_ETCD_MODE)
     fi
+    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
+    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
+    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
   fi
   run docker_retry service update "${changes[@]}" --detach "${service}"
 }
@@ -1346,6 +1964,47 @@ probe_service_node() {
   fi
   docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
 } 2>/dev/null
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
 
 get_running_task() {
   local service="$1"
@@ -1388,10 +2047,11 @@ restart_hosts() {
   run mkdir -p -- "${RUN_DIR}"
   for host in "$@"; do
     set_marker "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
+    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its hold)
     release_service "${SERVICE_OF["${host}"]}" --force
   done
   for host in "$@"; do
-    wait_for "${DEADLINE_API}" "${host} to restart" \
+    wait_for_service "${SERVICE_OF["${host}"]}" "${DEADLINE_API}" "${host} to restart" \
       running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
     wait_for_healthy_hosts "${host}"
     run mv -T -- "${RUN_DIR}/restarting.${host}" "${RUN_DIR}/restarted.${host}"
@@ -1421,10 +2081,24 @@ probe_new_task() {
 
 require_service_manager() { require_commands 'docker'; }
 
+# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
+# listed newest first, and one that is waiting for the restart delay has no error yet.
+require_no_service_error() {
+  local service="$1"
+  local error
+  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
+    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+  if [[ -n "${error}" ]]; then
+    die 75 "${service} does not start: ${error}" \
+      "correct the cause (docker service logs ${service} may say more), then run this script again"
+  fi
+}
+
 # This includes the mark of a recovery host that was itself lost.
 clear_recovery_mark() {
   local nodes node
   nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
+  # Change: docker node update --label-rm plan.recovery <node>
   for node in ${nodes}; do run docker_retry node update --label-rm plan.recovery "${node}"; done
 }
 
@@ -1458,7 +2132,7 @@ get_corrected_stack() {
         $0 = head tail
       }
     }
-    { print }' "${file}"
+    { print }' "${file}" | replace_former_addresses 'PGEDGE_.*ADDRESS'
 }
 
 # Deploying a stack file that pins replaced nodes would stop those servers, and can lose quorum again. Sets PINS, and
@@ -1482,6 +2156,7 @@ is_corrected_stack_pending() {
 write_corrected_stack() {
   local file
   file=$(get_stack_file)
+  # Change: write ${STACK_FILE}.corrected
   run write_file "${file}.corrected" <<<"${CORRECTED_STACK}"
 }
 
@@ -1506,13 +2181,16 @@ report_stack_file() {
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

@@ -3,12 +3,15 @@
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on any host, starting with host-1.
 # It dry-runs this host's next script, asks for confirmation, applies it, and says where to continue.
+# If the cluster has kept its quorum, start with --gone or --reattach.
 #
 # Options:
 #   --yes   apply without asking
 #   --status   only dry-run
 #   --json   like --status, and print the result as JSON
 #   --gone HOST,HOST   on the recovery host: remove hosts whose disks are lost for good. This cannot be undone
+#   --retire HOST,HOST   like --gone, for hosts that no machine will replace
+#   --reattach HOST,HOST   on the recovery host: drop the etcd membership of servers whose etcd data alone is bad
 #   --join HOST,HOST   on the recovery host: join client hosts that have been cleared
 #   --host HOST   which host this is, if several run on this machine
 #   --recovery-host HOST   check that this is the bundle that recovers on HOST
@@ -19,12 +22,21 @@
 #   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
 #   --from FILE   restore this backup instead of this host's data, losing every change made since
 #   --identity FILE   the age private key for an encrypted backup
+#   --hold-promotions   the other servers may have kept running while host-1 was cut off from them
 #   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
 #   --also HOST,HOST   other hosts that are permanently lost
 #   --accept-divergence DB,DB   continue although the surviving nodes of these databases may hold different rows
+#   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
-#   --release DB,DB   update these databases although an operation is stuck or a node has no primary
+#   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
 #   --connect-as USER   the database user for supporting services that have none
+#   --parallel N   update this many databases at a time, instead of 4
+#   --address ADDRESS   this machine's IP address, if it replaces a server that had another
+#   --writes-paused   confirm that applications have stopped writing
+#   --database DB,DB   add hosts to these databases only
+#   --source-node NODE   copy or restore this node instead
+#   --skip-verification DB,DB   list these databases as NOT VERIFIED, without asking their instances
+#   --promote NAME,NAME   promote these databases without waiting for absent instances, or promote these instances
 #
 # Exit status: 0 nothing is left to do here, 3 changes are pending, 64 usage error, otherwise that of the failed script.
 
@@ -41,9 +53,12 @@ fi
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
 readonly RECOVERY_API='http://192.168.104.1:3000'
+readonly RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
+readonly DEADLINE_ETCD='60'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 readonly -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
@@ -62,6 +77,8 @@ readonly -A OPTION_SYNTAX=(
   ['--status']=''
   ['--json']=''
   ['--gone']='HOST,HOST'
+  ['--retire']='HOST,HOST'
+  ['--reattach']='HOST,HOST'
   ['--join']='HOST,HOST'
   ['--host']='HOST'
   ['--recovery-host']='HOST'
@@ -70,66 +87,184 @@ readonly -A OPTION_SYNTAX=(
   ['--fenced']='HOST,HOST'
   ['--from']='FILE'
   ['--identity']='FILE'
+  ['--hold-promotions']=''
   ['--swarm-token-file']='FILE'
   ['--also']='HOST,HOST'
   ['--accept-divergence']='DB,DB'
+  ['--restore-database']='DB,DB'
   ['--delete-database']='DB,DB'
   ['--release']='DB,DB'
   ['--connect-as']='USER'
+  ['--parallel']='N'
+  ['--address']='ADDRESS'
+  ['--writes-paused']=''
+  ['--database']='DB,DB'
+  ['--source-node']='NODE'
+  ['--skip-verification']='DB,DB'
+  ['--promote']='NAME,NAME'
 )
 readonly JOIN_COMMAND='bash recover.sh'
 readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
-  '01-prepare-on-host-1.sh prepare host-1 host-1 always --fenced --from --identity'
+  '01-prepare-on-host-1.sh prepare host-1 host-1 always --fenced --from --identity --hold-promotions'
   '02-restore-on-host-1.sh restore host-1 host-1 always'
   '03-rewrite-on-host-1.sh rewrite host-1 host-1 always'
   '04-start-on-host-1.sh start host-1 host-1 always'
   '05-reattach-on-host-2.sh reattach host-2 host-2 always --swarm-token-file'
   '06-reattach-on-host-3.sh reattach host-3 host-3 always --swarm-token-file'
-  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --accept-divergence --delete-database --release --connect-as'
-  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --accept-divergence --delete-database --release --connect-as'
-  'if-needed/03-join-on-host-2.sh join host-2 host-2 if-needed --swarm-token-file'
-  'if-needed/04-join-on-host-3.sh join host-3 host-3 if-needed --swarm-token-file'
-  '07-verify-on-host-1.sh verify host-1 host-1 always'
+  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --retire --reattach --quorum-intact --accept-divergence --restore-database --delete-database --release --connect-as --parallel'
+  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --retire --reattach --quorum-intact --accept-divergence --restore-database --delete-database --release --connect-as --parallel'
+  'if-needed/03-join-on-host-2.sh join host-2 host-2 if-needed --address --swarm-token-file'
+  'if-needed/04-join-on-host-3.sh join host-3 host-3 if-needed --address --swarm-token-file'
+  'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --restore-database --delete-database --all --writes-paused --database --source-node --release --connect-as --parallel --no-verification'
+  '07-verify-on-host-1.sh verify host-1 host-1 always --skip-verification'
 )
 
 main() {
-  local row script role host subject when flags next='' pending_join=''
+  local row script role host subject when flags next=''
+  local caller_dir="${PWD}"
   start_in_bundle "$@"
+  keep_piped_identity
+  if [[ ! -f "${caller_dir}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
   require_valid_host_options
+  OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
+  if is_quorum_intact; then OPTIONS['--quorum-intact']='yes'; fi
+  release_held_nodes
   for row in "${SCRIPTS[@]}"; do
     read -r script role host subject when flags <<<"${row}"
     if ! is_needed "${role}" "${subject}" "${when}"; then continue; fi
     if [[ "${host}" == "${HOST}" ]]; then
-      if ! is_finished_phase "${script}" "${role}"; then run_script "${script}" "${role}" "${flags}"; fi
-      FINISHED+=("${script}")
-      next="${pending_join}"
+      if [[ "${role}" == 're-add' ]]; then
+        restore_redundancy "${script}" "${flags}"
+      elif ! is_finished_phase "${script}" "${role}"; then
+        run_script "${script}" "${role}" "${flags}"
+      fi
+      if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
+      if [[ "${role}" == 'remove' ]] && is_listed "${subject}" "${OPTIONS[--reattach]:-}"; then
+        hand_over "$(find_row "${subject}" reattach)"
+      fi
+      # These scripts release what they can, but take no decision from the operator.
+      if [[ "${LAST_APPLIED}" == "${script}" && -n "${OPTIONS[--promote]:-}${OPTIONS[--also]:-}" ]] \
+        && is_one_of "${role}" start reattach; then
+        release_held_nodes
+      fi
+      next=''
     else
       next="${next:-${row}}"
-      # Phase 8 passes without a removed host, even if the plan expects it to join again.
-      if [[ "${role}" == 'join' && "${HOST}" == "${RECOVERY_HOST}" ]] && is_removed "${subject}"; then
-        pending_join="${pending_join:-${row}}"
-      fi
       # Only right after this host has done its part is another one known to have work.
       if [[ -n "${LAST_APPLIED}" ]]; then break; fi
       if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then hand_over "${row}"; fi
     fi
   done
-  if [[ -z "${next}" ]]; then finish 0 finished 'The recovery is finished.'; fi
-  hand_over "${next}"
+  conclude "${next}"
+}
+
+# Every replacement joins before the operator returns to the recovery host, so that each database is updated once.
+conclude() {
+  local next="$1"
+  local role unrestored='' database
+  read -r _ role _ <<<"${next}"
+  unset REGISTERED_HOSTS # this run may have changed them
+  if [[ -z "${next}" ]] && ! { is_cluster_up && unrestored=$(list_recorded restore); }; then
+    finish 75 stopped 'Could not tell what is left, because the cluster does not answer. Run recover.sh again.'
+  fi
+  for database in ${unrestored}; do LEFT+=("database ${database} has not been restored"); done
+  find_awaited_hosts
+  if ! is_one_of "${role}" '' re-add verify clients; then
+    hand_over "${next}"
+  elif [[ -n "${POSTPONED}" ]]; then
+    finish 78 stopped "The databases lack instances: ${POSTPONED} stopped. Follow its advice above." "${POSTPONED}"
+  elif ((${#AWAITED[@]} > 0)); then
+    hand_over "$(find_row "${AWAITED[0]}" join client-clear)"
+  elif [[ -n "${next}" ]]; then
+    hand_over "${next}"
+  elif [[ -n "${OPTIONS[--database]:-}" ]]; then
+    finish 3 here 'Other databases may still lack instances. To continue, run recover.sh without --database.'
+  elif [[ -n "${unrestored}" ]]; then
+    finish 3 here 'The recovery is not finished. Follow the warnings above, then run recover.sh again.'
+  fi
+  finish 0 finished 'The recovery is finished.'
+}
+
+# Sets AWAITED to the removed hosts that a machine is expected to replace.
+find_awaited_hosts() {
+  local host row
+  for host in "${HOSTS[@]}"; do
+    if [[ "${host}" == "${HOST}" ]] || ! is_removed "${host}" || is_retired "${host}"; then continue; fi
+    row=$(find_row "${host}" join client-clear) # there is none if the inventory says that the host is gone
+    if [[ -z "${row}" ]]; then continue; fi
+    AWAITED+=("${host}")
+    LEFT+=("${host} has not been replaced")
+  done
+}
+
+is_retired() {
+  local host="$1"
+  local retired
+  is_removed "${host}" && retired=$(list_recorded retired) && is_listed "${host}" "${retired}"
+}
+
+# Prints the row of the script with one of these roles that is about a host, or nothing.
+find_row() {
+  local host="$1" roles=("${@:2}")
+  local row role subject
+  for row in "${SCRIPTS[@]}"; do
+    read -r _ role _ subject _ <<<"${row}"
+    if [[ "${subject}" == "${host}" ]] && is_one_of "${role}" "${roles[@]}"; then echo "${row}"; fi
+  done
+}
+
+# Reads the restored etcd. A host that has not joined cannot.
+read_recovery_keys() {
+  local folder="$1" option="$2"
+  load_credentials "${DATA_DIR_OF["${HOST}"]}" \
+    && ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" etcdctl_within 10 get --prefix "${option}" "plan-recovery/${folder}/"
+} 2>/dev/null
+
+# Prints the hosts that are `retired`, or the databases that are waiting for a `restore` or had hosts `removed`.
+list_recorded() {
+  local folder="$1"
+  read_recovery_keys "${folder}" --keys-only | sed -n 's|.*/||p'
+}
+
+# Succeeds if a whole node is waiting to be copied to a host that is back.
+has_nodes_to_add() {
+  read_recovery_keys removed --print-value-only | jq -se --arg registered "${REGISTERED_HOSTS}" '
+    any(.[].hosts; keys as $removed
+      | any(.[].nodes[]?.host_ids; . - $removed == [] and any(IN($registered / "\n" | .[]))))' >/dev/null
+}
+
+# Succeeds on the recovery host if a host is being replaced in a cluster that needs no phases 1 to 4.
+is_quorum_intact() {
+  local RUN_DIR state
+  if [[ "${HOST}" != "${RECOVERY_HOST}" || -n "${OPTIONS[--fenced]:-}${OPTIONS[--from]:-}" ]]; then return 1; fi
+  RUN_DIR=$(cd -- "${DATA_DIR_OF["${HOST}"]}" 2>/dev/null && select_latest_run && echo "${PWD}/${RUN_DIR}") || return 1
+  if ! has_marker quorum-intact; then
+    if [[ -z "${OPTIONS[--gone]:-}${OPTIONS[--reattach]:-}" ]] || { has_marker id && ! is_abandoned; }; then return 1; fi
+  fi
+  state=$(probe_api "${RECOVERY_API}" 2)
+  [[ "${state}" == 'serving' ]]
 }
 
 require_valid_host_options() {
-  local named="${OPTIONS[--gone]:-},${OPTIONS[--join]:-}"
-  local host
+  local named host
+  if [[ -n "${OPTIONS[--retire]:-}" ]]; then set_option --gone "${OPTIONS[--retire]}"; fi
+  named="${OPTIONS[--gone]:-},${OPTIONS[--join]:-},${OPTIONS[--reattach]:-}"
   if [[ "${OPTIONS['--recovery-host']:-${RECOVERY_HOST}}" != "${RECOVERY_HOST}" ]]; then
     die 64 "this bundle recovers on ${RECOVERY_HOST}" "recover on ${OPTIONS['--recovery-host']} ${OTHER_BUNDLE_ADVICE}"
   fi
-  if [[ "${HOST}" != "${RECOVERY_HOST}" && "${named}${OPTIONS[--from]:-}" != ',' ]]; then
-    die 64 '--from, --gone and --join work only on the recovery host' "run this command on ${RECOVERY_HOST}"
+  if [[ "${HOST}" != "${RECOVERY_HOST}" && "${named}${OPTIONS[--from]:-}" != ',,' ]]; then
+    die 64 '--from, --gone, --retire, --reattach and --join work only on the recovery host' \
+      "run this command on ${RECOVERY_HOST}"
+  fi
+  if [[ -n "${OPTIONS[--address]:-}" ]] && { [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up; }; then
+    die 64 '--address is for a server that joins a running cluster' \
+      "the recovery host needs its old address. If it is ${RECOVERY_HOST}, run bash recover.sh there first"
   fi
   for host in ${named//,/ }; do
     if [[ "${host}" == "${HOST}" ]] || ! is_one_of "${host}" "${HOSTS[@]}"; then
       die 64 "${host} is not one of the other hosts" "the hosts are: ${HOSTS[*]}"
+    elif is_listed "${host}" "${OPTIONS[--reattach]:-}" && { is_gone "${host}" || [[ -z "$(find_row "${host}" reattach)" ]]; }; then
+      die 64 "${host} cannot be reattached: it is gone, a client host, or has no script for that" "use --gone ${host}"
     fi
   done
   # A database has to drop all of its lost hosts in one update.
@@ -141,27 +276,60 @@ require_valid_host_options() {
 # The plan says which scripts are expected. What the operator and the restored cluster say takes precedence.
 is_needed() {
   local role="$1" subject="$2" when="$3"
-  if [[ "${subject}" == "${RECOVERY_HOST}" ]]; then
+  if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then
+    if is_restore_phase "${role}"; then return 1; fi
+    when='if-needed'
+  fi
+  if [[ "${role}" == 're-add' ]]; then
+    may_lack_instances
+    return
+  elif [[ "${subject}" == "${RECOVERY_HOST}" ]]; then
     # Other hosts can tell from the API that phases 1 to 4 are done.
     if [[ "${HOST}" != "${RECOVERY_HOST}" ]] && is_restore_phase "${role}" && is_cluster_up; then return 1; fi
     return 0
   fi
   case "${role}" in
     remove)
+      if is_listed "${subject}" "${OPTIONS[--reattach]:-}"; then return 0; fi
       [[ "${when}" == 'always' ]] || is_gone "${subject}" || { [[ "${subject}" == "${HOST}" ]] && is_new_machine; }
       ;;
     reattach | client-swarm)
       if is_gone "${subject}" || is_removed "${subject}"; then return 1; fi
+      if [[ "${subject}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then return 1; fi
       if [[ "${subject}" == "${HOST}" ]] && is_new_machine; then return 1; fi
       [[ "${subject}" == "${HOST}" || "${when}" == 'always' ]]
       ;;
     *) # joining as a new host
       if is_gone "${subject}"; then return 1; fi
       if [[ "${role}" == 'join' && "${subject}" != "${HOST}" ]] && is_back "${subject}"; then return 1; fi
+      if [[ "${when}" == 'always' && "${subject}" != "${HOST}" ]] && is_retired "${subject}"; then return 1; fi
       if [[ "${when}" == 'always' ]] || is_listed "${subject}" "${OPTIONS[--join]:-}"; then return 0; fi
-      [[ "${subject}" == "${HOST}" ]] && is_removed "${HOST}"
+      [[ "${subject}" == "${HOST}" ]] && { [[ -n "${OPTIONS[--address]:-}" ]] || is_removed "${HOST}"; }
       ;;
   esac
+}
+
+# Fails if the records of the removals show that the re-add script has nothing to do. They do not show the instances
+# that a recovery host has lost itself.
+may_lack_instances() {
+  local records moved servers
+  unset REGISTERED_HOSTS # this run may have changed them
+  is_cluster_up || return 1
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then
+    has_nodes_to_add
+    return
+  fi
+  if [[ -n "${OPTIONS['--writes-paused']:-}" ]] || ! records=$(read_recovery_keys removed --print-value-only) \
+    || compgen -G "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${PLAN}-*/from-backup" >/dev/null; then
+    return 0
+  fi
+  HOST_ENTRIES=$(get_host_entries) && moved=$(list_moved_servers) || return 0
+  if [[ -n "${moved}" ]]; then return 0; fi
+  servers=$(join_with_commas "${SERVERS[@]}")
+  jq -se --arg registered "${REGISTERED_HOSTS}" --arg servers "${servers}" '
+    def has_registered: any(.[]; IN($registered / "\n" | .[]));
+    any(.[]; .deleted or .first_backups[0] or (.hosts | keys | has_registered)
+      or (.voters and ($servers / "," - .voters | has_registered)))' <<<"${records}" >/dev/null
 }
 
 is_restore_phase() {
@@ -182,6 +350,33 @@ is_finished_phase() {
   fi
   api_state=$(probe_api "${RECOVERY_API}" 2)
   [[ "${api_state}" == 'serving' ]]
+}
+
+# Runs the promote script if a node is held, or if an instance on this host is waiting to rejoin.
+release_held_nodes() {
+  local work
+  work=$(get_promotion_work 2>/dev/null) || return 0
+  if [[ -z "${work}${OPTIONS[--promote]:-}" ]]; then return; fi
+  run_script "if-needed/promote-on-${HOST}.sh" promote '--promote --also'
+  if is_rolled_back; then finish 0 finished 'The rollback is finished.'; fi
+}
+
+# Fails unless this host is part of a running cluster.
+get_promotion_work() (
+  cd -- "${DATA_DIR_OF["${HOST}"]}" && load_credentials . && HOST_ENTRIES=$(get_host_entries) \
+    && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" list_promotion_work
+)
+
+is_rolled_back() {
+  local directory="${DATA_DIR_OF["${HOST}"]}/plan-recovery"
+  local run_name
+  run_name=$(sed -n 's/^run //p' "${directory}/seal" 2>/dev/null) && [[ -e "${directory}/${run_name}/undone" ]]
+}
+
+# A node that stays held does not stop the recovery, which may bring back the instance that it is waiting for.
+is_tolerated() {
+  local role="$1" status="$2"
+  [[ "${role}" == 'promote' && "${status}" == 75 && -z "${OPTIONS[--promote]:-}" ]] && ! is_rolled_back
 }
 
 is_gone() {
@@ -211,6 +406,24 @@ is_new_machine() {
   [[ ! -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]] && is_cluster_up && is_registered "${HOST}"
 }
 
+restore_redundancy() {
+  local script="$1" flags="$2"
+  run_script "${script}" re-add "${flags}"
+  # A run that has deleted databases does nothing else, so that the next one can show how it restores them.
+  if [[ -z "${POSTPONED}" && -n "${OPTIONS['--delete-database']:-}${OPTIONS['--restore-database']:-}" ]]; then
+    run_script "${script}" re-add "${flags}"
+  fi
+}
+
+# A pipe can be read only once, but the dry run and --apply both need the key. run_script hands it to each.
+keep_piped_identity() {
+  local identity="${OPTIONS[--identity]:-}"
+  IDENTITY=''
+  if [[ -z "${identity}" || -f "${identity}" ]]; then return; fi
+  IDENTITY=$(read_identity "${identity}")
+  OPTIONS[--identity]='/dev/fd/9'
+}
+
 run_script() {
   local script="$1" role="$2" flags="$3"
   local flag log_before log_after status=0
@@ -219,21 +432,26 @@ run_script() {
   for flag in --incident --verbose ${flags}; do
     if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
     arguments+=("${flag}")
-    if [[ -n "${OPTION_SYNTAX["${flag}"]}" ]]; then arguments+=("${OPTIONS["${flag}"]}"); fi
+    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then arguments+=("${OPTIONS["${flag}"]}"); fi
   done
 
   if ! is_confirmed "${role}"; then
-    bash "${script}" "${arguments[@]}" </dev/null >&2 || status=$?
+    bash "${script}" "${arguments[@]}" </dev/null >&2 9<<<"${IDENTITY}" || status=$?
     if ((status == 0)); then return; fi
-    if ((status != 3)); then finish_after_failure "${status}" "${script}"; fi
+    if ((status != 3)); then
+      handle_failure "${status}" "${script}" "${role}"
+      return
+    fi
     confirm_script "${script}" "${role}"
+    status=0
   fi
 
   # A script that finds nothing to do writes no log.
   log_before=$(get_log_size)
-  bash "${script}" --apply "${arguments[@]}" >&2 || finish_after_failure "$?" "${script}"
+  bash "${script}" --apply "${arguments[@]}" >&2 9<<<"${IDENTITY}" || status=$?
+  if ((status != 0)) && ! is_tolerated "${role}" "${status}"; then handle_failure "${status}" "${script}" "${role}"; fi
   log_after=$(get_log_size)
-  if [[ "${log_after}" != "${log_before}" ]]; then LAST_APPLIED="${script}"; fi
+  if [[ "${log_after}" != "${log_before}" && "${role}" != 'promote' ]]; then LAST_APPLIED="${script}"; fi
 }
 
 get_log_size() { stat -c %s -- "${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" 2>/dev/null || echo none; }
@@ -253,7 +471,7 @@ confirm_script() {
   if is_status_only; then finish 3 here "Next: ${script}, here on ${HOST}" "${script}" "${HOST}"; fi
   if [[ ! -t 0 ]]; then die 64 "cannot ask whether to apply ${script}" 'run recover.sh in a terminal, or add --yes'; fi
   if [[ "${role}" == 'prepare' ]]; then
-    info 'Phases 2 to 4 follow without a pause: they set etcd/ aside, restore the snapshot and start the Control Plane.'
+    show_restore_phases
     info 'Cannot be undone: the restored cluster then accepts writes, and a rollback would lose them.'
     question+=' and phases 2 to 4'
   fi
@@ -261,8 +479,30 @@ confirm_script() {
   if [[ "${typed}" != 'yes' ]]; then finish 3 here "${script} was not applied. To continue, run recover.sh again."; fi
 }
 
-finish_after_failure() {
-  local status="$1" script="$2"
+# Their dry runs need the checkpoint of phase 1, so this shows the changes that their headers list.
+show_restore_phases() {
+  local row script role
+  # shellcheck disable=SC2034  # read by show_changes
+  local RUN_DIR="plan-recovery/${PLAN}-<n>" RECOVERY_ID="${PLAN}-<n>.<random>"
+  info 'Phases 2 to 4 follow without a pause:'
+  for row in "${SCRIPTS[@]}"; do
+    read -r script role _ <<<"${row}"
+    if ! is_one_of "${role}" restore rewrite start; then continue; fi
+    if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
+    info "  $(sed -n '2s/^# //p' -- "${script}")"
+    show_changes "${script}"
+  done
+}
+
+# If the databases have to wait, typically for a pause in writes, phase 8 still runs, so that backups resume.
+handle_failure() {
+  local status="$1" script="$2" role="$3"
+  if [[ "${role}" == 're-add' ]] && ((status == 78)); then
+    POSTPONED="${script}"
+    LEFT+=('the databases lack instances')
+    return
+  fi
+  if [[ -n "${POSTPONED}" ]]; then info "First follow the advice of ${POSTPONED}, further up."; fi
   finish "${status}" stopped "${script} stopped. Follow its advice, then run recover.sh again." "${script}" "${HOST}"
 }
 
@@ -277,6 +517,12 @@ hand_over() {
     command+=" --gone ${HOST}"
   elif [[ "${role}" == 'client-join' ]]; then
     command+=" --join ${subject}"
+  elif [[ "${role}" == 're-add' ]]; then
+    info 'Pause application writes first: rows that are written while a node is added may never replicate.'
+    command+=' --writes-paused'
+  elif is_one_of "${role}" join client-clear && is_removed "${host}"; then
+    if [[ "${role}" == 'join' ]]; then info "If the new ${host} has another address, add: --host ${host} --address ADDRESS"; fi
+    info "Only if no machine will replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
   elif [[ "${host}" != "${RECOVERY_HOST}" ]]; then
     info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --gone ${gone}${host}"
   fi
@@ -286,14 +532,14 @@ hand_over() {
 
 finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
-  if [[ -n "${OPTIONS[--gone]:-}" && "${FINISHED[*]}" == *-remove-* ]]; then
-    info "If a new machine replaces ${OPTIONS[--gone]//,/ or }, run ${JOIN_COMMAND} on it now."
-  fi
+  local left
+  left=$(printf '%s\n' "${LEFT[@]}")
+  if [[ -n "${left}" ]]; then info "Left to do: ${left//$'\n'/; }"; fi
   info "${text}"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then
-    jq -n --arg plan 'acme-host-1' --arg host "${HOST}" --arg state "${state}" --arg text "${text}" \
+    jq -n --arg plan 'acme-host-1' --arg host "${HOST}" --arg state "${state}" --arg text "${text}" --arg left "${left}" \
       --arg script "${next_script}" --arg next_host "${next_host}" --arg address "${ADDRESSES_OF["${next_host}"]%% *}" \
-      '{format: "recover/1", $plan, $host, $state, $text, done: $ARGS.positional,
+      '{format: "recover/1", $plan, $host, $state, $text, done: $ARGS.positional, left: ($left / "\n"),
         next: (if $script == "" then null else {$script, host: $next_host, $address} end)}' --args -- "${FINISHED[@]}"
   fi
   exit "${status}"
@@ -341,15 +587,156 @@ get_host_field() {
 
 # Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
 start_in_bundle() {
+  local changed
   parse_options "$@"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${SELF##*/} $*"; fi
   cd -- "${SELF%/*}/"
-  if [[ -f SHA256SUMS ]] && ! sha256sum --check --quiet --strict --ignore-missing SHA256SUMS >&2; then
-    die 78 'files in this bundle have been changed or are incomplete' 'copy the reviewed bundle again'
+  if [[ -f SHA256SUMS ]] && ! changed=$(list_changed_files); then
+    die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
   fi
   use_bundled_tools
   require_commands jq curl ip
   find_host
+  if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
+}
+
+# This is no reason to refuse during an incident: the scripts that are needed now may all be here.
+report_missing_scripts() {
+  local missing
+  load_bundle_contents
+  missing=$(list_missing_files | grep -e "-on-${HOST}\.sh\$") || return 0
+  warn "this copy of the bundle lacks ${missing//$'\n'/, }. Copy the reviewed bundle again if you can"
+}
+
+# Prints the files that do not match SHA256SUMS, and fails if there are any.
+list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
+
+# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. A file name does not tell its host, whose ID may contain -on-.
+load_bundle_contents() {
+  local plan host path
+  declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
+  mapfile -t LISTED_FILES < <(cut -c 67- SHA256SUMS)
+  for plan in plan.json */plan.json; do
+    if [[ ! -f "${plan}" ]]; then continue; fi
+    while read -r host path; do
+      path="${plan%plan.json}${path}"
+      HOST_OF_SCRIPT["${path}"]="${host}"
+      if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
+    done < <(list_planned_scripts "${plan}")
+  done
+}
+
+# Prints HOST PATH for each script of a plan. It reads the compiler's own layout, because a reviewer may not have jq.
+list_planned_scripts() {
+  local plan="$1"
+  awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
+}
+
+# A per-host archive leaves out all scripts of the other hosts, but never only some, and never those of every host.
+is_host_left_out() {
+  local host="$1"
+  ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
+}
+
+is_per_host_archive() {
+  local host
+  for host in "${HOST_OF_SCRIPT[@]}"; do
+    if is_host_left_out "${host}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the listed files that this copy should have, but does not.
+list_missing_files() {
+  local path
+  local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'
+  for path in "${LISTED_FILES[@]}"; do
+    if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
+    if [[ -e "${path}" || -L "${path}" ]]; then
+      echo "${path}"
+    elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
+      is_host_left_out "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
+    elif [[ "${path}" =~ ${document} ]]; then
+      is_host_left_out "${BASH_REMATCH[1]}" || echo "${path}"
+    elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
+      echo "${path}"
+    fi
+  done
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
 }
 
 # Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
@@ -358,6 +745,7 @@ has_joined() {
   local state api_state
   state=$(get_host_field "${host}" .status.state)
   if [[ "${state}" != 'healthy' ]]; then return 1; fi
+  api_url=$(get_current_url "${host}" "${api_url}")
   api_state=$(probe_api "${api_url}")
   [[ "${api_state}" == 'serving' ]]
 }
@@ -385,10 +773,13 @@ find_host() {
   local matches
   matches=$(get_hosts_by_machine_id)
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
+  if [[ -z "${matches}" && -n "${OPTIONS[--address]:-}" ]] && is_one_of "${OPTIONS[--host]:-}" "${SERVERS[@]}"; then
+    matches="${OPTIONS[--host]}"
+  fi
   HOST="${OPTIONS[--host]:-${matches}}"
   if [[ -z "${matches}" ]]; then
     die 78 'this machine has the address of no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. A replacement machine needs the address of the host that it replaces"
+      "run this on one of: ${HOSTS[*]}. If this machine replaces a server, add --host SERVER --address ITS_OWN_ADDRESS"
   elif [[ "${HOST}" == *' '* ]]; then
     die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
   elif ! is_listed "${HOST}" "${matches}"; then
@@ -429,11 +820,59 @@ get_ip_addresses() {
   fi
 }
 
+# Prints a URL with another address in it.
+get_url_at() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
+get_new_address() {
+  local host="$1"
+  local former="${ADDRESSES_OF["${host}"]:-}" current address
+  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
+    echo "${OPTIONS[--address]}"
+    return
+  fi
+  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
+    return 0
+  fi
+  current=$(get_host_field "${host}" '.peer_addresses[]?')
+  for address in ${current}; do
+    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+  done
+  echo "${current%%$'\n'*}"
+}
+
+# Prints one of a host's URLs from the inventory, at the address that the host has now.
+get_current_url() {
+  local host="$1" url="$2"
+  local address
+  address=$(get_new_address "${host}")
+  if [[ -n "${address}" ]]; then get_url_at "${url}" "${address}"; else echo "${url}"; fi
+}
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each server that has moved.
+list_moved_servers() {
+  local host address
+  for host in "${SERVERS[@]}"; do
+    address=$(get_new_address "${host}")
+    if [[ -n "${address}" ]]; then echo "${host} ${ADDRESSES_OF["${host}"]%% *} ${address}"; fi
+  done
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -500,6 +939,11 @@ debug() {
   log "${text}"
 }
 
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
 # tell a reported error from a command that failed silently.
 die() {
@@ -507,6 +951,30 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
+}
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+is_abandoned() { has_marker undone || has_marker superseded; }
+
+# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+select_latest_run() {
+  local directory latest=1
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
 # Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
@@ -565,11 +1033,72 @@ require_commands() {
   done
 }
 
+read_identity() {
+  local identity="$1"
+  local key=''
+  if [[ "${identity}" == '-' && -t 0 ]]; then
+    info 'Paste the age private key:'
+    read -rs key || true
+    printf '%s' "${key}"
+  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
+    cat -- "${identity}"
+  else
+    die 64 "key file ${identity} not found" \
+      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
+  fi
+}
+
+# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
+get_instances() {
+  local root values value
+  root=$(get_key_root) || return
+  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
+    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# Prints the scopes that etcd or this host's disk lists as held.
+list_recorded_holds() {
+  local file
+  {
+    get_keys_below plan-recovery/holds/ | jq -r 'keys[]' || return
+    for file in plan-recovery/holds/*:*; do
+      if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+    done
+  } | sort -u
+}
+
+# Prints the held nodes, and the instances on this host that are waiting to be readmitted.
+list_promotion_work() {
+  list_recorded_holds
+  get_quarantined_instances | jq -r --arg host "${HOST}" 'select(.host == $host).id'
+}
+
+# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
+get_quarantined_instances() {
+  local records
+  records=$(get_keys_below plan-recovery/quarantine/) || return
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+    | select($record and $record.created_at == .created_at) | . + $record'
+}
+
 set -euo pipefail
 exec 3>&2
 trap '' HUP PIPE # a dropped SSH session must not stop the recovery between two phases
 SELF=$(realpath -- "$0")
 FINISHED=()
+AWAITED=()
+LEFT=() # what keeps the cluster from being as redundant as before
+POSTPONED=''
 LAST_APPLIED=''
 declare -A OPTIONS=()
 main "$@"

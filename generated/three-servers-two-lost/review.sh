@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # review.sh: verify that this is the reviewed bundle
 #
-# Checks every file against SHA256SUMS, and that shared functions are identical in all scripts.
-# Read-only. Needs bash and GNU coreutils, but not root.
+# Checks every file against SHA256SUMS, its mode, and that shared functions are identical in all scripts, like
+# `plan verify`. Read-only. Needs bash, awk, find and GNU coreutils, but not root.
 # It prints the digest of SHA256SUMS: compare that with the digest recorded at review.
 # Exit status: 0 verified, 1 mismatch, 2 could not run.
 
@@ -13,8 +13,29 @@ set -euo pipefail
 export LC_ALL=C
 shopt -s globstar dotglob nullglob
 
-declare -A LISTED=()
-STATUS=0
+main() {
+  cd -- "$(dirname -- "$0")"
+  if [[ "$*" == '--help' ]]; then
+    head -n 7 review.sh
+    exit 0
+  fi
+  if [[ $# != 0 || ! -s SHA256SUMS ]]; then
+    echo 'Usage: bash review.sh (in a bundle that has its SHA256SUMS)' >&2
+    exit 2
+  fi
+  load_bundle_contents
+  check_manifest
+  check_missing_files
+  check_extra_files
+  check_checksums
+  check_modes
+  check_shared_functions
+  sha256sum SHA256SUMS
+  if ((STATUS == 0)); then
+    echo 'All checksums match. Compare the digest above with the one recorded at review.'
+  fi
+  exit "${STATUS}"
+}
 
 # Quotes the path, so that a file name cannot send control sequences to the terminal.
 report_mismatch() {
@@ -23,102 +44,140 @@ report_mismatch() {
   STATUS=1
 }
 
-read_manifest() {
-  local line path
-  local -a lines
-  mapfile -t lines <SHA256SUMS
-  for line in "${lines[@]}"; do
-    path="${line:66}"
-    if [[ ! "${line}" =~ ^[0-9a-f]{64}"  "[^/] || "/${path}/" == */../* ]]; then
+check_manifest() {
+  local line
+  while IFS= read -r line || [[ -n "${line}" ]]; do
+    if [[ ! "${line}" =~ ^[0-9a-f]{64}"  "[^/] || "/${line:66}/" == */../* ]]; then
       report_mismatch SHA256SUMS "line ${line@Q} is invalid"
     fi
-    LISTED["./${path}"]=1
-  done
+  done <SHA256SUMS
 }
 
-# A per-host archive omits the scripts of other hosts, but never only some scripts of a host.
 check_missing_files() {
-  local path host
-  local -A included=() omitted=()
-  for path in "${!LISTED[@]}"; do
-    if [[ -e "${path}" ]]; then
-      included["${path##*-on-}"]=1
-    fi
-  done
-  for path in "${!LISTED[@]}"; do
-    host="${path##*-on-}"
-    if [[ "${path}" == *-on-*.sh && -z "${included["${host}"]:-}" ]]; then
-      omitted["${host}"]=$((${omitted["${host}"]:-0} + 1))
-    elif [[ ! -f "${path}" || -L "${path}" ]]; then
-      report_mismatch "${path#./}" 'missing or not a regular file'
-    fi
+  local missing path host
+  local -A omitted=()
+  missing=$(list_missing_files)
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]]; then report_mismatch "${path}" 'missing or not a regular file'; fi
+  done <<<"${missing}"
+  for host in "${HOST_OF_SCRIPT[@]}"; do
+    if is_host_left_out "${host}"; then omitted["${host}"]=$((${omitted["${host}"]:-0} + 1)); fi
   done
   for host in "${!omitted[@]}"; do
-    echo "Not included, because they run on ${host%.sh}: ${omitted["${host}"]} scripts"
-  done
+    echo "Not included, because they run on ${host}: ${omitted["${host}"]} scripts"
+  done | sort -V
 }
 
 check_extra_files() {
   local path
+  local -A listed=([./SHA256SUMS]=1 [./SHA256SUMS.sig]=1)
+  for path in "${LISTED_FILES[@]}"; do listed["./${path}"]=1; done
   for path in **; do
-    if [[ (-d "${path}" && ! -L "${path}") || "${path}" =~ ^SHA256SUMS(\.sig)?$ ]]; then
-      continue
-    fi
-    if [[ -z "${LISTED["./${path}"]:-}" ]]; then
+    if [[ -d "${path}" && ! -L "${path}" ]]; then continue; fi
+    if [[ -z "${listed["./${path}"]:-}" ]] || [[ "${path}" == SHA256SUMS* && -L "${path}" ]]; then
       report_mismatch "${path}" 'not part of this bundle; remove it'
     fi
   done
 }
 
 check_checksums() {
-  local failures
-  if ! failures=$(sha256sum --check --quiet --ignore-missing SHA256SUMS 2>/dev/null); then
-    report_mismatch SHA256SUMS "${failures//$'\n'/, }"
-  fi
+  local changed
+  if ! changed=$(list_changed_files); then report_mismatch SHA256SUMS "${changed//$'\n'/, }"; fi
 }
 
-# Reviewers read each shared function once, so every copy must be identical.
+# Root runs these scripts, so nobody else may change them.
+check_modes() {
+  local mode path expected
+  while IFS=' ' read -r -d '' mode path; do
+    expected=644
+    if [[ "${path}" == *.sh || "${path}" =~ ^tools/[^/]+/[^/]+$ ]]; then expected=755; fi
+    if ((8#${mode} & 8#6002 || !(8#${mode} & 8#111) != !(8#${expected} & 8#111))); then
+      report_mismatch "${path}" "its mode is ${mode}; run chmod ${expected} on it"
+    fi
+  done < <(find . -type f -printf '%m %P\0')
+}
+
+# Reviewers read each shared function, and the runtime, once. So every copy must be identical.
 check_shared_functions() {
-  local path line name body shared
-  local -A first_copy=() checked=()
-  for path in **/*.sh; do
-    [[ "$(<"${path}")" =~ $'\n# ---- functions'.* ]] || continue
-    shared="${BASH_REMATCH[0]}"
-    [[ -z "${checked["${shared}"]:-}" ]] || continue
-    checked["${shared}"]=1
-    name='' body=''
-    while IFS= read -r line; do
-      if [[ -z "${name}" ]]; then
-        [[ "${line}" =~ ^([a-z_0-9]+)'() ' ]] || continue
-        name="${BASH_REMATCH[1]}"
-      fi
-      body+="${line}"$'\n'
-      if [[ "${line}" == [\}\)]* || "${line}" == "${name}() {"*'; }'* ]]; then
-        if [[ "${first_copy["${name}"]:=${body}}" != "${body}" ]]; then
-          report_mismatch "${path}" "function ${name} differs from its other copies"
-        fi
-        name='' body=''
-      fi
-    done <<<"${shared}"
+  local differences name path
+  # shellcheck disable=SC2016  # an awk program
+  differences=$(printf './%s\0' **/*.sh | xargs -0 awk '
+    function compare(name, text) {
+      if (!(name in first)) first[name] = text
+      else if (first[name] != text) print name, substr(file, 3)
+    }
+    function finish_file() { if (runtime != "") compare("runtime", runtime) }
+    FNR == 1 { finish_file(); file = FILENAME; shared = 0; name = text = runtime = "" }
+    /^# ---- functions/ { shared = 1; next }
+    !shared { next }
+    /^# ---- runtime/ || runtime != "" { runtime = runtime $0 "\n" }
+    name == "" && /^[a-z_0-9]+\(\) / { name = substr($1, 1, length($1) - 2) }
+    name == "" && !/^#/ { text = ""; next }
+    { text = text $0 "\n" }
+    name != "" && /^[})]|^[a-z_0-9]+\(\) \{.*; \}/ { compare(name, text); name = text = "" }
+    END { finish_file() }')
+  while read -r name path; do
+    if [[ -n "${name}" ]]; then report_mismatch "${path}" "function ${name} differs from its other copies"; fi
+  done <<<"${differences}"
+}
+
+# ---- functions
+
+# Prints the files that do not match SHA256SUMS, and fails if there are any.
+list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
+
+# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. A file name does not tell its host, whose ID may contain -on-.
+load_bundle_contents() {
+  local plan host path
+  declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
+  mapfile -t LISTED_FILES < <(cut -c 67- SHA256SUMS)
+  for plan in plan.json */plan.json; do
+    if [[ ! -f "${plan}" ]]; then continue; fi
+    while read -r host path; do
+      path="${plan%plan.json}${path}"
+      HOST_OF_SCRIPT["${path}"]="${host}"
+      if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
+    done < <(list_planned_scripts "${plan}")
   done
 }
 
-cd -- "$(dirname -- "$0")"
-if [[ "$*" == '--help' ]]; then
-  head -n 7 review.sh
-  exit 0
-fi
-if [[ $# != 0 || ! -s SHA256SUMS ]]; then
-  echo 'Usage: bash review.sh (in a bundle that has its SHA256SUMS)' >&2
-  exit 2
-fi
-read_manifest
-check_missing_files
-check_extra_files
-check_checksums
-check_shared_functions
-sha256sum SHA256SUMS
-if ((STATUS == 0)); then
-  echo 'All checksums match. Compare the digest above with the one recorded at review.'
-fi
-exit "${STATUS}"
+# Prints HOST PATH for each script of a plan. It reads the compiler's own layout, because a reviewer may not have jq.
+list_planned_scripts() {
+  local plan="$1"
+  awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
+}
+
+# A per-host archive leaves out all scripts of the other hosts, but never only some, and never those of every host.
+is_host_left_out() {
+  local host="$1"
+  ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
+}
+
+is_per_host_archive() {
+  local host
+  for host in "${HOST_OF_SCRIPT[@]}"; do
+    if is_host_left_out "${host}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the listed files that this copy should have, but does not.
+list_missing_files() {
+  local path
+  local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'
+  for path in "${LISTED_FILES[@]}"; do
+    if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
+    if [[ -e "${path}" || -L "${path}" ]]; then
+      echo "${path}"
+    elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
+      is_host_left_out "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
+    elif [[ "${path}" =~ ${document} ]]; then
+      is_host_left_out "${BASH_REMATCH[1]}" || echo "${path}"
+    elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
+      echo "${path}"
+    fi
+  done
+}
+
+STATUS=0
+main "$@"

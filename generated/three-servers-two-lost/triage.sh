@@ -7,10 +7,10 @@
 #
 # Options:
 #   --json   print the result as JSON, and the report on standard error
-#   --limit N   wait up to N seconds for the probes (default 2)
+#   --limit N   wait up to N seconds for every probe (default: 2 for the network, 25 for local checks)
 #   --deep DIR   read a stopped member's revision from a copy of its data, in memory if DIR is omitted
 #   --from FILE   also verify this backup
-#   --identity FILE   the age private key for an encrypted backup
+#   --identity FILE   the age private key for an encrypted backup; - reads it from standard input
 #   --host HOST   which host this is, if several run on this machine
 #   --compare   rank the hosts and backups in the given files by revision
 #   --without HOST,HOST   with --compare: exclude hosts whose data cannot be read
@@ -32,9 +32,9 @@ fi
 
 readonly CLUSTER='acme'
 readonly DEADLINE_SWARM='0'
-readonly DEADLINE_ETCD='60'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 readonly -A MACHINE_ID_OF=(['host-1']='' ['host-2']='' ['host-3']='')
 readonly -a BUNDLED_TOOLS=()
@@ -50,7 +50,7 @@ readonly -A OPTION_SYNTAX=(
   ['--watch-line']=''
   ['--metrics']=''
 )
-readonly INVENTORY_DIGEST='06c4b23ddce684cfc9c45340b78d1021ebe20b44a95ef7d0eaf06e53b5c29eba'
+readonly INVENTORY_DIGEST='f8fdf3b0bc7620fccd06a5dca21d208fc2df932b6021d3b013dc3d05b79d0296'
 readonly PLANNED_BACKUP=''
 readonly -a ENDPOINTS=( # host, mode, service, address, API URL, etcd client URL, etcd peer URL, data directory
   'host-1 server control-plane_host-1 192.168.104.1 http://192.168.104.1:3000 https://192.168.104.1:2379 https://192.168.104.1:2380 /data/pgedge/control-plane'
@@ -75,6 +75,7 @@ main() {
   find_host
   SCRATCH=$(mktemp -d /dev/shm/plan-triage.XXXXXXXX) # in memory, because opened backups hold secrets
   trap remove_probe_files EXIT
+  load_identity
   load_local_host
   if [[ -n "${OPTIONS[--deep]:-}" ]]; then create_copy_dir "${OPTIONS[--deep]}"; fi
   run_probes
@@ -98,13 +99,13 @@ parse_triage_arguments() {
     shift
   done
   parse_options "${options[@]}"
-  LIMIT="${OPTIONS[--limit]:-2}"
+  LIMIT="${OPTIONS[--limit]:-2}" LOCAL_LIMIT="${OPTIONS[--limit]:-25}"
 
   if [[ -z "${OPTIONS[--compare]:-}" ]] && ((${#EVIDENCE_FILES[@]} > 0)); then
     die 64 "unexpected argument ${EVIDENCE_FILES[0]}" 'see bash triage.sh --help'
   elif [[ -n "${OPTIONS[--compare]:-}" ]] && ((${#EVIDENCE_FILES[@]} == 0)); then
     die 64 '--compare needs at least one file' 'name the files written by triage.sh --json'
-  elif [[ -n "${OPTIONS[--from]:-}" && ! -f "${OPTIONS[--from]}" ]]; then
+  elif [[ -n "${OPTIONS[--from]:-}" ]] && is_responding "${OPTIONS[--from]}" && [[ ! -f "${OPTIONS[--from]}" ]]; then
     die 64 "backup ${OPTIONS[--from]} not found" 'correct the path after --from'
   fi
 }
@@ -118,7 +119,7 @@ run_probes() {
   start_check service "nothing in ${SERVICE} contradicts the inventory" require_service_as_planned
   start_probe tools collect_tools 'docker' curl flock getent ip jq openssl tar
   if ((EUID == 0)); then start_data_probes; fi # other users cannot tell missing files from unreadable ones
-  wait_for_probes "${LIMIT}"
+  wait_for_probes "${LOCAL_LIMIT}"
 
   if [[ -n "${COPY_DIR}" ]]; then
     start_check deep 'etcd starts on a copy of the local data' check_stopped_member
@@ -128,14 +129,16 @@ run_probes() {
 
 # Prints the report, and exits with the status of the verdict.
 report_evidence() {
-  local is_root='false' has_certificates='false' evidence status
+  local is_root='false' has_certificates='false' rule evidence status
   if ((EUID == 0)); then is_root='true'; fi
   if [[ -r "${ETCDCTL_KEY}" ]]; then has_certificates='true'; fi
   cd -- "${SCRATCH}/probes"
   printf '%s\n' "${ENDPOINTS[@]}" >endpoints
+  rule=$(get_quorum_rule)
   evidence=$(grep -aH '' -- * | jq -Rn --arg cluster "${CLUSTER}" --arg inventory "${INVENTORY_DIGEST}" \
     --arg host "${HOST}" --arg hostname "${HOSTNAME}" --arg bash "${BASH_VERSION}" --arg limit "${LIMIT}" \
-    --argjson is_root "${is_root}" --argjson has_certificates "${has_certificates}" "${EVIDENCE_JQ}")
+    --arg local_limit "${LOCAL_LIMIT}" --argjson is_root "${is_root}" \
+    --argjson has_certificates "${has_certificates}" "${rule}${EVIDENCE_JQ}")
   if [[ -n "${OPTIONS[--json]:-}" ]]; then printf '%s\n' "${evidence}"; fi
   jq -r "${REPORT_JQ}" <<<"${evidence}" | print_report
   status=$(jq '{kept: 0, lost: 3, unclear: 75, split: 78}[.verdict.state]' <<<"${evidence}")
@@ -197,9 +200,10 @@ def member_state($row; $api):
       detail: first_match("client.\($row)"; "^(curl: .*)"),
       peerPort: $peer.port,
       clusterId: cluster_id("peer.\($row)"),
-      revision: ($metrics.revision // $peer.revision),
+      revision: ($metrics.revision // [bodies("peer.\($row)") | objects][0].header.revision),
       raftTerm: [$member_list.header.raft_term | values | tonumber][0],
       clockGap: clock_gap("client.\($row)"),
+      members: [($members // $member_list.members // [])[] | {name, peerURLs, clientURLs}],
       voters: (if $members == null then null else [$members[] | select(.isLearner | not) | .name // ""] end)
     };
 
@@ -218,7 +222,7 @@ def read_hosts:
       | api_state("api.\($row)") as $api
       | {$row, $id, $mode, $service, $address} + $api + if $mode == "server" then member_state($row; $api) else {} end]
   | resolve_peer_only | group_by(.id)
-  | map(sort_by($rank[.etcd // "none"], .apiPort != "open")[0] + {addresses: map(del(.row, .id, .mode, .service, .voters))})
+  | map(sort_by($rank[.etcd // "none"], .apiPort != "open")[0] + {addresses: map(del(.row, .id, .mode, .service, .voters, .members))})
   | sort_by(.row);
 
 def read_local_data($own):
@@ -246,6 +250,16 @@ def read_checks:
     | {$name, claim: .[$name + ".claim"][0], status: exit_status($name), last_line: (.[$name] // [] | last),
        error: first_match($name; "^[0-9:]+ +ERROR: (.*)"), fix: first_match($name; "^[0-9:]+ +Fix: (.*)")}];
 
+# Lists the etcd ports that differ between the inventory and what any member says about itself and its peers.
+def read_port_conflicts($hosts):
+  def port: sub(".*:"; "");
+  [(.endpoints[] | split(" ")) as [$id, $mode, $_, $_, $_, $client_url, $peer_url]
+    | $hosts[].members[]? | select(.name == $id)
+    | {kind: "client", planned: $client_url, actual: .clientURLs}, {kind: "peer", planned: $peer_url, actual: .peerURLs}
+    | {$id, kind, planned: (.planned | port), actual: [.actual[]? | port] | unique}
+    | select(.actual != [] and ([.planned] - .actual != []))]
+  | unique;
+
 def read_facts:
   read_hosts as $hosts | ($hosts[] | select(.id == $host)) as $own
   | {
@@ -253,25 +267,38 @@ def read_facts:
       checks: read_checks, service_state: fields("controlPlane").state, is_misconfigured: (exit_status("service") == 78),
       tools: (fields("tools") | map_values({state: .})), has_all_tool_results: (exit_status("tools") == 0),
       services: (fields("services") | with_entries(select(.key | IN($hosts[].service)))),
+      port_conflicts: read_port_conflicts($hosts), hanging_paths: (.hanging // []), swarm_node: fields("swarm"),
+      holds: ([.holds[]? | select(endswith(" held")) | rtrimstr(" held")] | unique),
+      alarm: {name: fields("alarm").alarm, commands: [.alarm[]? | select(startswith("command ")) | ltrimstr("command ")]},
       recoveries: [pairs("recoveries") | {folder: .key, state: .value}],
       # The probes of an orchestrator print their part of the evidence themselves.
       extra: (reduce (pairs(keys[]) | select(.key == "evidence").value | objects) as $part ({}; . * $part))
     };
 
-# Decides from the facts whether quorum is lost, by the same rules as phase 1.
+# Applies the rule of phase 1 (get_quorum_rule) to the facts, and words its verdict.
 
-def quorum_size: length / 2 | floor + 1;
 def servers_in(states): [.hosts[] | select(.etcd | IN(states)).id];
 def servers: [.hosts[] | select(.mode == "server").id];
-def inconclusive_servers: servers - servers_in("leader", "no-leader", "silent", "closed");
 
-# Members may disagree about who votes, so there is one list for each. The inventory counts only if none responds.
+# Translates the facts into the rule's input. A learner may name a leader that is gone, but it cannot have one alone.
+def survey:
+  (.data.state | IN("stopped", "copy")) as $has_data
+  | [.hosts[].voters[]?] as $voters
+  | .hosts | sort_by(.etcd != "leader") | map(select(.mode == "server") | {
+      id,
+      state: (if .etcd == "leader" then "serving"
+        elif .etcd == "no-leader" or (.voters != null and (.id | IN($voters[]) | not)) then "running"
+        elif .etcd | IN("silent", "closed") | not then "unknown"
+        elif .id == $host and $has_data then "startable"
+        else "unreachable" end),
+      voters: (.voters | if . == null then null else map(sub("^$"; "(unstarted)")) end)
+    });
+
+# The voters according to a member with a leader, if there is one.
 def voter_lists:
-  [.hosts | sort_by(.etcd != "leader")[].voters | values] as $reported
-  | if $reported != [] then $reported elif servers_in("leader") != [] then [servers_in("leader")] else [servers] end;
-
-# A member that was added but never started has no name.
-def unknown_voters: (voter_lists | add | unique) - servers - [""];
+  if all(.hosts[]; .voters == null) and servers_in("leader") != [] then [servers_in("leader")]
+  else survey | reported_voter_lists end;
+def unknown_voters: survey | list_unknown_voters;
 
 # With wrong ports in the inventory, a healthy cluster would be silent too.
 def may_run_on_other_ports:
@@ -291,30 +318,28 @@ def verdict_with_leader:
     else ["unclear", "There is a leader, but the cluster has only \($voters) of \(servers | length) voting members, so a "
       + "recovery may be in progress. Run bash recover.sh --status."] end;
 
-def verdict_without_leader:
-  (servers_in("no-leader") + [select(.data.state | IN("stopped", "copy")) | $host]) as $available
-  | (voter_lists | map({total: length, required: quorum_size, available: map(select(IN($available[]))) | length})
-      | min_by(.required - .available)) as $count
-  | "\($count.available) of \($count.total) voting members can run, \($count.required) required" as $tally
-  | if ($is_root or $has_certificates) | not then
-      ["unclear", "Quorum state unknown: only root can read the etcd certificates. Run triage.sh as root."]
-    elif unknown_voters != [] then
-      ["unclear", "Quorum state unknown: this bundle cannot probe \(unknown_voters | join(", ")). Use a current bundle."]
-    elif may_run_on_other_ports then
-      ["unclear", "Quorum state unknown: the local Control Plane may be running, but does not respond on the ports in "
-        + "the inventory. If it has just started, wait a minute. Otherwise check the inventory."]
-    elif inconclusive_servers - (voter_lists | add) != inconclusive_servers then
-      ["unclear", "Quorum state unknown. " + if $has_certificates then "Run triage.sh again in 15 s, with --limit 10."
-        else "This host has no etcd certificates: run triage.sh on a server that is up." end]
-    elif $count.available >= $count.required then
-      ["unclear", "No leader, but \($tally). Do not recover: start them and check that they can reach each other."]
-    else ["lost", "Quorum lost: \($tally). If you can start \($count.required - $count.available) more with intact data, "
+def verdict_without_leader($quorum):
+  if ($is_root or $has_certificates) | not then
+    ["unclear", "Quorum state unknown: only root can read the etcd certificates. Run triage.sh as root."]
+  elif unknown_voters != [] then
+    ["unclear", "Quorum state unknown: this bundle cannot probe \(unknown_voters | join(", ")). Use a current bundle."]
+  elif may_run_on_other_ports then
+    ["unclear", "Quorum state unknown: the local Control Plane may be running, but does not respond on the ports in "
+      + "the inventory. If it has just started, wait a minute. Otherwise check the inventory."]
+  elif $quorum.verdict == "lost" then
+    ["lost", "Quorum lost: \($quorum.tally). If you can start \($quorum.missing) more with intact data, "
       + "no recovery is needed."
-      + if (servers_in("silent", "closed") - [$host] | length) < $count.required then ""
-        else " The others could still have quorum behind a network partition: make sure that they are off." end] end;
+      + if (servers_in("silent", "closed") - [$host] | length) < $quorum.required then ""
+        else " The others could still have quorum behind a network partition: make sure that they are off." end]
+  elif $quorum.verdict == "electable" then
+    ["unclear", "No leader, but \($quorum.tally). Do not recover: start them and check that they can reach each other."]
+  else
+    ["unclear", "Quorum state unknown. " + if $has_certificates then "Run triage.sh again in 15 s, with --limit 10."
+      else "This host has no etcd certificates: run triage.sh on a server that is up." end] end;
 
 def verdict:
-  (if servers_in("leader") != [] then verdict_with_leader else verdict_without_leader end) as [$state, $words]
+  (survey | assess_quorum) as $quorum
+  | (if $quorum.verdict == "kept" then verdict_with_leader else verdict_without_leader($quorum) end) as [$state, $words]
   | voter_lists[0] | {$state, $words, servers: length, quorum: quorum_size};
 
 # Describes the facts for an operator, and assembles the evidence.
@@ -348,6 +373,28 @@ def membership_finding:
   | finding("problem"; "hosts"; "voting members missing from the inventory: \(unknown_voters | join(", "))")
     + {expected: servers | join(", "), found: voter_lists[0] | join(", "), remedy: "update the inventory and recompile"};
 
+def port_finding:
+  (.actual | join(", ")) as $actual
+  | finding("problem"; "hosts"; "the etcd \(.kind) port of \(.id) is \($actual), but \(.planned) in the inventory")
+    + {expected: .planned, found: $actual, remedy: "correct the inventory and recompile"};
+
+def hold_finding:
+  finding("problem"; "holds"; "a recovery keeps database node \(.) read-only: none of its instances is promoted")
+  + {remedy: "start the hosts of its instances, then run on the recovery host: bash recover.sh"};
+
+def alarm_finding:
+  if .name == "NOSPACE" then
+    finding("problem"; "alarms"; "etcd is out of space, and rejects writes")
+    + {remedy: "do not recover. Paste this as root, to discard old revisions and clear the alarm:", commands}
+  elif .name != null then
+    finding("problem"; "alarms"; "etcd has raised the \(.name) alarm, and rejects writes")
+    + {remedy: "the logs name the damaged member: stop its Control Plane, then on another server run bash recover.sh --reattach HOST"}
+  else empty end;
+
+def hanging_path_finding:
+  finding("unknown"; "snapshot"; "the file system of \(.) does not respond, so no backup there was checked")
+  + {remedy: "a recovery from a surviving server's own data needs no backup"};
+
 def service_finding:
   if .service_state == "running" then finding("ok"; "controlPlane"; "the local Control Plane is running")
   elif .service_state == "stopped" then finding("problem"; "controlPlane"; "the local Control Plane is not running")
@@ -368,7 +415,7 @@ def tool_findings:
     | (.key | startswith("etcd")) as $is_etcd | (.key + if $is_etcd then " 3.6" else "" end) as $expected
     | finding("problem"; "tools"; "\($expected) is not installed") + {$expected, found: .value.state}
       + if $is_etcd then {remedy: "get it from https://github.com/etcd-io/etcd/releases"} else {} end),
-  (select(.has_all_tool_results | not) | finding("unknown"; "tools"; "could not check the tools within \($limit) s"));
+  (select(.has_all_tool_results | not) | finding("unknown"; "tools"; "could not check the tools within \($local_limit) s"));
 
 def recovery_finding:
   select(.state | IN("returned", "closed", "undone") | not)
@@ -383,20 +430,35 @@ def check_finding:
     else finding("unknown"; $about; "could not verify that \(.claim): \(.error // .last_line // "status \(.status)")")
       + {remedy: .fix} end;
 
+# Phase 1 refuses to run while etcd has quorum, so a Swarm that has lost its own needs other advice.
+def with_swarm_advice($facts; $verdict):
+  if .about != "swarm" or $verdict.state != "kept" then .
+  elif $facts.swarm_node.revivable then
+    .remedy = "start the other managers. If most are lost for good, paste this on one manager only. It restarts "
+      + "that host's containers; running managers rejoin within two minutes, and etcd needs no recovery:"
+    | .commands = ["docker swarm init --force-new-cluster --advertise-addr \($facts.swarm_node.address // $facts.own.address)"]
+  elif $facts.swarm_node.orphaned then
+    .remedy = "start a manager, or run triage.sh on one that is up. If none is left, run docker swarm leave --force "
+      + "on every host, which stops its containers, then bash recover.sh on one server: it creates a new Swarm"
+  else . end;
+
 # Backups are verified in turn, so all but the first that timed out were never reached.
 def reportable_checks:
   . - (map(select(.status == null and (.name | startswith("snapshot.")))) | sort_by(.name | length, .) | .[1:]);
 
-read_probes | read_facts | verdict as $verdict
+read_probes | read_facts | . as $facts | verdict as $verdict
 | {
     format: "evidence/1", time: (now | todate), $cluster, $inventory, $host,
     machine: {name: $hostname, $bash, root: $is_root}, $verdict,
-    hosts: (.hosts | map({(.id): del(.row, .id, .service, .address, .peerPort, .voters)}) | add),
-    data, certificates, tools, services, snapshots, recoveries,
+    hosts: (.hosts | map({(.id): del(.row, .id, .service, .address, .peerPort, .voters, .members)}) | add),
+    data, certificates, tools, services, snapshots, recoveries, holds,
     unanswered: [.checks[] | select(.status == null).name],
     findings: [
-      (.hosts[] | select(.mode == "server") | server_finding($verdict), clock_finding), membership_finding, service_finding,
-      (.data | data_finding), tool_findings, (.recoveries[] | recovery_finding), (.checks | reportable_checks[] | check_finding)
+      (.holds[] | hold_finding), (.alarm | alarm_finding),
+      (.hosts[] | select(.mode == "server") | server_finding($verdict), clock_finding), membership_finding,
+      (.port_conflicts[] | port_finding), service_finding, (.hanging_paths[] | hanging_path_finding),
+      (.data | data_finding), tool_findings, (.recoveries[] | recovery_finding),
+      (.checks | reportable_checks[] | check_finding | with_swarm_advice($facts; $verdict))
       | .what |= gsub("[[:cntrl:]]"; " ")
     ]
   } + .extra
@@ -420,7 +482,7 @@ def next_command:
 .verdict.words,
 (({problem: "ERROR  ", unknown: "UNKNOWN", note: "NOTE   ", ok: "OK     "} | to_entries[]) as $level
   | .findings[] | select(.level == $level.key)
-  | "\($level.value)  \(.what)", "         Fix: \(.remedy | values)"),
+  | "\($level.value)  \(.what)", "         Fix: \(.remedy | values)", "           \(.commands[]?)"),
 (select(.verdict.state == "lost") | next_command)
 JQ
 
@@ -629,18 +691,31 @@ JQ
 # ---- functions
 
 # Checks the backups named by --from and the inventory, the newest local ones, and snapshots of earlier recoveries.
+# Only the first is worth waiting for.
 start_backup_checks() {
   local listing file count=0
-  local -a newest
+  local -a newest=()
   local -A seen=()
-  listing=$(list_backup_files)
-  mapfile -t -n 10 newest <<<"${listing}"
-  for file in "${OPTIONS[--from]:-}" "${PLANNED_BACKUP}" "${newest[@]}" "${DATA_DIR}"/plan-recovery/*/snapshot.db; do
-    if [[ ! -f "${file}" || -n "${seen["${file}"]:-}" ]]; then continue; fi
+  if is_backup_reachable "${DATA_DIR}/plan-recovery/snapshots"; then
+    listing=$(list_backup_files)
+    mapfile -t -n 10 newest <<<"${listing}"
+  fi
+  for file in "${OPTIONS[--from]:-}" "${PLANNED_BACKUP}" "${newest[@]}" "${DATA_DIR}"/plan-recovery/*-*/snapshot.db; do
+    if [[ -z "${file}" || -n "${seen["${file}"]:-}" ]]; then continue; fi
     seen["${file}"]='yes'
+    if ! is_backup_reachable "${file}" || [[ ! -f "${file}" ]]; then continue; fi
     count=$((count + 1))
     start_check "snapshot.${count}" "backup ${file} is intact" check_backup_file "${file}" "${count}"
+    if ((count > 1)); then make_probe_optional; fi
   done
+}
+
+# Like is_responding, but also notes the path for the report.
+is_backup_reachable() {
+  local path="$1"
+  if is_responding "${path}"; then return 0; fi
+  printf '%s\n' "${path}" >>"${SCRATCH}/probes/hanging"
+  return 1
 }
 
 get_backup_kind() {
@@ -648,8 +723,10 @@ get_backup_kind() {
   local format size
   format=$(get_backup_format "${file}")
   size=$(stat -L -c %s -- "${file}")
-  if [[ "${format}" != 'snapshot' ]]; then
-    echo "${format}"
+  if [[ "${format}" == 'age' ]]; then
+    echo encrypted
+  elif [[ "${format}" != 'snapshot' ]]; then
+    echo archive
   elif ((size % 512 == 0)); then
     echo raw
   else
@@ -730,11 +807,43 @@ print_recovery_command() {
   echo "Next: this bundle has no plan for ${host}. On a workstation, run plan choose with the same files and the inventory."
 }
 
+get_client_urls() {
+  local row mode client_url
+  for row in "${ENDPOINTS[@]}"; do
+    read -r _ mode _ _ _ client_url _ <<<"${row}"
+    if [[ "${mode}" == 'server' ]]; then echo "${client_url}"; fi
+  done | paste -sd ,
+}
+
+# Prints "DATABASE:NODE held" for each hold. etcd has them all, but only while it has a leader.
+collect_holds() {
+  local endpoints
+  list_hold_files | sed 's/$/ held/'
+  endpoints=$(get_client_urls)
+  ETCDCTL_ENDPOINTS="${endpoints}" etcdctl_within "${LIMIT}" get --prefix --keys-only plan-recovery/holds/ \
+    | sed -n 's,^plan-recovery/holds/\(.*\),\1 held,p'
+}
+
+# With an alarm, etcd keeps its leader but rejects writes. Prints the alarm, and the commands that clear NOSPACE.
+collect_alarm() {
+  local response endpoints
+  response=$(etcd_http_request "${LIMIT}" "${CLIENT_URL}/health?serializable=true")
+  if [[ ! "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then return; fi
+  echo "alarm ${BASH_REMATCH[1]}"
+  endpoints=$(get_client_urls)
+  printf 'command %s\n' "(cd ${DATA_DIR@Q} && export PATH=${PATH@Q} ETCDCTL_ENDPOINTS=${endpoints@Q}" \
+    '  ETCDCTL_CACERT=certificates/ca.crt ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key' \
+    "  ETCDCTL_USER=\$(jq -r '.etcd_username + \":\" + .etcd_password' generated.config.json)" \
+    '  export ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY ETCDCTL_USER ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT=1h' \
+    "  etcdctl compact --physical \"\$(etcdctl get -w json / | jq .header.revision)\"" \
+    '  etcdctl defrag; etcdctl alarm disarm)'
+}
+
 # Sets the variables that describe this host, and changes to its data directory.
 load_local_host() {
   local row
   row=$(get_local_endpoint)
-  read -r _ MODE SERVICE ADDRESS API_URL _ _ DATA_DIR <<<"${row}"
+  read -r _ MODE SERVICE ADDRESS API_URL CLIENT_URL PEER_URL DATA_DIR <<<"${row}"
   cd -P -- "${DATA_DIR}" 2>/dev/null || cd -- "${SCRATCH}"
   load_credentials "${DATA_DIR}" || true # the certificates are enough
 }
@@ -743,6 +852,8 @@ start_data_probes() {
   start_probe recoveries collect_recoveries
   if [[ "${MODE}" == 'client' ]]; then return; fi
   start_probe data collect_data_files
+  start_probe holds collect_holds
+  start_probe alarm collect_alarm
   if [[ -d certificates ]]; then start_check certificates 'the etcd certificates are valid' check_certificates; fi
   start_backup_checks
 }
@@ -888,7 +999,8 @@ require_open_port() {
   local error
   endpoint="${endpoint//[][]/}"
   echo 'port unreachable' # stands if the attempt times out
-  if error=$({ : <"/dev/tcp/${endpoint%:*}/${endpoint##*:}"; } 2>&1); then
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  if error=$(timeout "${LIMIT}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1); then
     echo 'port open'
     return
   fi
@@ -928,14 +1040,13 @@ filter_metrics() {
 
 collect_membership() {
   local url="$1" metrics_file="$2"
-  local revision
   require_open_port "${url}"
   etcd_http_request "${LIMIT}" --http1.1 --include "${url}/members"
   # Asking for the revision here makes the member hash all of its keys, so give the metrics a head start.
   sleep 0.5
   if [[ ! -s "${metrics_file}" ]]; then
-    revision=$(get_revision_from_peer "${url}")
-    printf '\nrevision %s\n' "${revision}"
+    echo
+    etcd_http_request "${LIMIT}" --http1.1 -X GET --data-binary '{}' "${url}/members/hashkv"
   fi
 }
 
@@ -951,6 +1062,8 @@ check_swarm() {
     die 75 "Docker does not respond: ${complaint:-$(<"${SCRATCH}/docker-error")}" 'systemctl status docker'
   fi
 
+  # If etcd has quorum, findings.jq gives its own advice, which needs the address.
+  get_docker_info '"address \(.Swarm.NodeAddr | strings)"'
   docker_root=$(get_docker_info .DockerRootDir)
   if has_expired "${docker_root}/swarm/certificates/swarm-node.crt"; then
     die 78 "this node's Swarm certificate has expired, so the Swarm cannot be revived here" "check the clock; ${start_over}"
@@ -959,10 +1072,16 @@ check_swarm() {
     die 78 'the Swarm is autolocked, so it cannot be revived' \
       "while it has a leader, run docker swarm update --autolock=false; ${start_over}"
   fi
+  if [[ "${state}" == 'worker' ]] && ! has_reachable_manager; then
+    echo 'orphaned true'
+    die 78 'this Swarm worker cannot reach any manager' "start a manager; ${start_over}"
+  fi
   case "${state}:${MODE}" in
     manager:* | worker:client) ;;
-    leaderless:* | recovering:*) die 78 'this Swarm manager cannot reach a leader' \
-      'start the other managers; if most are lost, phase 1 revives the Swarm' ;;
+    leaderless:* | recovering:*)
+      echo 'revivable true'
+      die 78 'this Swarm manager cannot reach a leader' 'start the other managers; if most are lost, phase 1 revives the Swarm'
+      ;;
     worker:*) die 78 'this server is a Swarm worker, so it cannot be the recovery host' \
       "promote it with docker node promote; ${start_over}" ;;
     inactive:*) die 78 'this machine is not in a Swarm' \
@@ -985,6 +1104,16 @@ get_swarm_state() {
   esac
 }
 
+# Also succeeds if Docker names no manager, because that proves nothing.
+has_reachable_manager() {
+  local listing listening
+  local -a managers
+  listing=$(get_docker_info '[.Swarm.RemoteManagers[]?.Addr] | join(" ")')
+  read -ra managers <<<"${listing}"
+  listening=$(get_listening "${LIMIT}" "${managers[@]}")
+  [[ -z "${listing}" || -n "${listening}" ]]
+}
+
 has_expired() {
   local certificate="$1"
   local expiry now
@@ -992,7 +1121,7 @@ has_expired() {
   expiry=$(get_earliest_expiry "${certificate}") && ((expiry < now))
 }
 
-collect_replicas() { docker_once service ls --format '{{.Name}} {{.Replicas}}'; }
+collect_replicas() { with_timeout "${LIMIT}" docker service ls --format '{{.Name}} {{.Replicas}}'; }
 
 # Runs a command in the background. Its output goes to probes/NAME, and its exit status to NAME.status. A probe that
 # times out has no status, but what it printed until then still counts.
@@ -1002,7 +1131,11 @@ start_probe() {
     trap 'echo "$?" >"${result}.status"' EXIT
     "${@:2}"
   ) >"${result}" 2>&1 3>&1 </dev/null &
+  AWAITED_PROBES+=("$!")
 }
+
+# Lets the latest probe run for LIMIT seconds, and beyond that only while others are still running.
+make_probe_optional() { unset 'AWAITED_PROBES[-1]'; }
 
 # Starts a probe that becomes a finding: the claim if it succeeds, otherwise the error that it exits with.
 start_check() {
@@ -1013,12 +1146,22 @@ start_check() {
 
 wait_for_probes() {
   local seconds="$1"
-  local timer running
-  sleep "${seconds}" &
-  timer="$!"
-  while running=$(jobs -rp) && [[ "${running}" != "${timer}" && -d "/proc/${timer}" ]]; do sleep 0.1; done
+  local started="${SECONDS}" running
+  while running=$(jobs -rp) && [[ -n "${running}" ]] && ((SECONDS - started <= seconds)); do
+    if ((SECONDS - started > LIMIT)) && ! has_awaited_probe "${running}"; then break; fi
+    sleep 0.1
+  done
   disown -a # or bash would report each killed job
   kill_descendants "$$"
+}
+
+has_awaited_probe() {
+  local running="$1"
+  local pid
+  for pid in "${AWAITED_PROBES[@]}"; do
+    if is_listed "${pid}" "${running}"; then return 0; fi
+  done
+  return 1
 }
 
 # Each parent is stopped first, so that it cannot report its child's death as a result.
@@ -1065,6 +1208,14 @@ get_earliest_expiry() {
     fi
   done
   echo "${earliest}"
+}
+
+# Prints DATABASE:NODE for each promotion hold that a recovery on this host has not released.
+list_hold_files() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" && "${file}" != *.new ]]; then printf '%s\n' "${file##*/}"; fi
+  done
 }
 
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
@@ -1116,6 +1267,13 @@ get_ca_fingerprint() {
   openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
 }
 
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -1139,10 +1297,13 @@ find_host() {
   local matches
   matches=$(get_hosts_by_machine_id)
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
+  if [[ -z "${matches}" && -n "${OPTIONS[--address]:-}" ]] && is_one_of "${OPTIONS[--host]:-}" "${SERVERS[@]}"; then
+    matches="${OPTIONS[--host]}"
+  fi
   HOST="${OPTIONS[--host]:-${matches}}"
   if [[ -z "${matches}" ]]; then
     die 78 'this machine has the address of no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. A replacement machine needs the address of the host that it replaces"
+      "run this on one of: ${HOSTS[*]}. If this machine replaces a server, add --host SERVER --address ITS_OWN_ADDRESS"
   elif [[ "${HOST}" == *' '* ]]; then
     die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
   elif ! is_listed "${HOST}" "${matches}"; then
@@ -1179,13 +1340,6 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
-get_revision_from_peer() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
   local address="$1"
@@ -1203,6 +1357,16 @@ is_listening() {
   # shellcheck disable=SC2016  # expanded by the inner bash
   timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
 }
+
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening() (
+  local seconds="$1"
+  local endpoint
+  for endpoint in "${@:2}"; do
+    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
+  done
+  wait
+)
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
@@ -1275,6 +1439,11 @@ debug() {
   log "${text}"
 }
 
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
 # tell a reported error from a command that failed silently.
 die() {
@@ -1282,6 +1451,39 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
+}
+
+# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
+# stopped member with intact data. `voters` is the member list that the server reports, or null.
+get_quorum_rule() {
+  cat <<'JQ'
+def quorum_size: length / 2 | floor + 1;
+def ids_in(states): map(select(.state | IN(states)).id);
+
+# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+# Counts the voters that can run, in the list that comes closest to a majority.
+def count_voters:
+  ids_in("running", "startable") as $can_run
+  | reported_voter_lists
+  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+    | .missing = .required - (.available | length))
+  | min_by(.missing);
+
+# `hosts` are the servers that the verdict is due to.
+def assess_quorum:
+  count_voters as $count
+  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+    else {verdict: "lost", hosts: $count.available} end
+  | . + ($count | {required, missing,
+      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+JQ
 }
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
@@ -1301,6 +1503,35 @@ with_timeout() {
   wait "$!" || status=$?
   if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
   return "${status}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
@@ -1361,6 +1592,32 @@ require_etcd_tools() {
   done
 }
 
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+require_gnu_tar() {
+  local version
+  require_commands tar
+  version=$(tar --version 2>&1) || true
+  if [[ "${version}" != *'GNU tar'* ]]; then
+    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
+  fi
+  require_version 1.29 tar --version
+}
+
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
 list_archives() {
@@ -1376,6 +1633,10 @@ list_archives() {
 list_backup_files() {
   local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
   local -a newer=() older=()
+  if ! is_responding "${directory}"; then
+    warn "the backups in ${directory} are left out, because its file system does not respond"
+    return 0
+  fi
   if [[ ! -d "${directory}" ]]; then return 0; fi
   archives=$(list_archives)
   snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
@@ -1389,32 +1650,9 @@ list_backup_files() {
   printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
 }
 
-# Prints "encrypted", "archive" or "snapshot". The content decides, because files get renamed in transit.
-get_backup_format() {
-  local file="$1" magic
-  magic=$(head -c 18 -- "${file}" | tr -d '\0')
-  case "${magic}" in
-    age-encryption.org) echo encrypted ;;
-    manifest.json) echo archive ;;
-    *) echo snapshot ;;
-  esac
-}
-
 # Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
 hash_stream() {
   openssl dgst -sha256 -r | cut -d ' ' -f 1
-}
-
-# Writes the etcd snapshot in an archive to standard output.
-stream_snapshot() {
-  local file="$1" format="$2"
-  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
-  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
-  if [[ "${format}" == 'encrypted' ]]; then
-    age --decrypt --identity "${OPTIONS[--identity]}" <"${file}" | "${extract[@]}"
-  else
-    "${extract[@]}" <"${file}"
-  fi
 }
 
 # Exits because a backup is unusable.
@@ -1474,29 +1712,6 @@ open_snapshot() {
     <<<"${facts}" >"${directory}/manifest.json"
 }
 
-# Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.
-read_archive_head() {
-  local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
-  if [[ "${format}" == 'archive' ]]; then
-    size=$(stat -L -c %s -- "${file}")
-    if ((size % 10240 != 0)); then reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'; fi
-    head -c 16M -- "${file}" >"${target}"
-    return
-  fi
-  if [[ -z "${identity}" ]]; then
-    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
-  fi
-  if [[ ! -f "${identity}" ]]; then die 64 "key file ${identity} not found" 'correct the path after --identity'; fi
-  type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
-    'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
-  # age also fails when head stops reading, so its exit status means nothing here.
-  error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
-  if [[ ! -s "${target}" ]]; then
-    die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
-      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
-  fi
-}
-
 # Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
 unpack_manifest() {
   local file="$1" archive_head="$2" directory="$3" format cluster
@@ -1515,12 +1730,16 @@ unpack_manifest() {
   fi
 }
 
-# Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
+# Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
 open_archive() {
-  local file="$1" format="$2" directory="$3" checksums expected actual
+  local file="$1" directory="$2" checksums size
   local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
-  type -P tar >/dev/null || die 69 'tar is not installed' 'install tar'
-  read_archive_head "${file}" "${format}" "${archive_head}"
+  require_gnu_tar
+  read_archive_head "${file}" "${directory}"
+  size=$(stat -L -c %s -- "${file}")
+  if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
+    reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
+  fi
   unpack_manifest "${file}" "${archive_head}" "${directory}"
 
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
@@ -1531,9 +1750,30 @@ open_archive() {
   fi
   rm -- "${archive_head}"
 
-  expected=$(jq -r '.files."snapshot.db"' "${manifest}")
-  actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
+  # With --apply, extract_snapshot verifies the snapshot before anything is stopped. A large one is not read twice.
+  size=$(jq '.size // 0' "${manifest}")
+  if [[ -z "${OPTIONS[--apply]:-}" ]] || ((size < 16 * 1024 * 1024)); then
+    verify_archived_snapshot "${file}" "${directory}"
+  fi
+}
+
+is_plain_archive() {
+  local directory="$1"
+  [[ -z "$(<"${directory}/decoders")" ]]
+}
+
+verify_archived_snapshot() {
+  local file="$1" directory="$2"
+  local checksum
+  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
     || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  require_snapshot_checksum "${file}" "${directory}" "${checksum}"
+}
+
+require_snapshot_checksum() {
+  local file="$1" directory="$2" actual="$3"
+  local expected
+  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json")
   if [[ "${actual}" != "${expected}" ]]; then
     reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
   fi
@@ -1543,13 +1783,15 @@ open_archive() {
 # archive, certificates and configuration.
 open_backup() {
   local file="$1" directory="$2" format version ca
+  require_responding "${file}" 'start its server, or use another copy of the backup'
+  if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
   if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
   mkdir -p -- "${directory}"
   format=$(get_backup_format "${file}")
   if [[ "${format}" == 'snapshot' ]]; then
     open_snapshot "${file}" "${directory}"
   else
-    open_archive "${file}" "${format}" "${directory}"
+    open_archive "${file}" "${directory}"
   fi
   version=$(jq -r .storageVersion "${directory}/manifest.json")
   if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
@@ -1561,11 +1803,137 @@ open_backup() {
   fi
 }
 
-# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
-# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# Prints archive, snapshot, or the program that decodes the file.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n')
+  case "${magic}" in
+    6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
+    6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG
+    1f8b*) echo 'gzip' ;;
+    28b52ffd*) echo 'zstd' ;;
+    fd377a585a*) echo 'xz' ;;
+    425a68*) echo 'bzip2' ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Copies the key that --identity names into memory, because a pipe can be read only once.
+load_identity() {
+  local identity="${OPTIONS[--identity]:-}"
+  if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
+  read_identity "${identity}" >"${SCRATCH}/identity"
+  if [[ ! -s "${SCRATCH}/identity" ]]; then
+    die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
+  fi
+}
+
+read_identity() {
+  local identity="$1"
+  local key=''
+  if [[ "${identity}" == '-' && -t 0 ]]; then
+    info 'Paste the age private key:'
+    read -rs key || true
+    printf '%s' "${key}"
+  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
+    cat -- "${identity}"
+  else
+    die 64 "key file ${identity} not found" \
+      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
+  fi
+}
+
+require_decoder() {
+  local file="$1" decoder="$2"
+  if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
+    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  elif ! type -P "${decoder}" >/dev/null; then
+    die 69 "${decoder} is not installed, and is needed to read ${file}" \
+      "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
+  elif [[ "${decoder}" == 'age' ]]; then
+    load_identity
+  fi
+}
+
+# Passes standard input through the given decoders, outermost first.
+decode_backup() {
+  local decoder="$1"
+  if (($# > 1)); then
+    decode_backup "${decoder}" | decode_backup "${@:2}"
+  elif [[ "${decoder}" == 'age' ]]; then
+    age --decrypt --identity "${SCRATCH}/identity"
+  else
+    "${decoder}" -dc
+  fi
+}
+
+# Writes the first 16 MiB of the decoded archive, which hold everything except the snapshot, to head.tar in a
+# directory, and the decoders that it took to "decoders".
+read_archive_head() {
+  local file="$1" directory="$2"
+  local format error
+  local -a decoders=()
+  head -c 16M -- "${file}" >"${directory}/head.tar"
+  while format=$(get_backup_format "${directory}/head.tar") && [[ "${format}" != 'archive' ]]; do
+    if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
+      die 78 "${file} is not a backup archive, even after ${decoders[*]}" \
+        "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
+    fi
+    require_decoder "${file}" "${format}"
+    decoders+=("${format}")
+    # A decoder also fails when head stops reading, so its exit status means nothing here.
+    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || true
+    if [[ -s "${directory}/head.tar" ]]; then continue; fi
+    if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
+    die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
+      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+  done
+  echo "${decoders[*]}" >"${directory}/decoders"
+}
+
+# Writes the etcd snapshot to standard output, from an archive that has been opened in a directory.
+stream_snapshot() {
+  local file="$1" directory="$2"
+  local -a decoders
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  read -ra decoders <"${directory}/decoders"
+  if ((${#decoders[@]} > 0)); then
+    decode_backup "${decoders[@]}" <"${file}" | "${extract[@]}"
+  else
+    "${extract[@]}" <"${file}"
+  fi
+}
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+require_responding() {
+  local path="$1" fix="$2"
+  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
+}
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now reported=''
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
@@ -1579,6 +1947,9 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
@@ -1607,6 +1978,47 @@ get_latest_container() {
   die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
 }
 
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
 # Prints running or stopped for this host's Control Plane.
 get_service_state() {
   local containers
@@ -1614,20 +2026,47 @@ get_service_state() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# Requires the inventory's data directory and API port: on other ports, a healthy cluster looks like a lost one.
+# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
 require_service_as_planned() {
-  local container sources port
-  local fix='correct the inventory, and compile again'
+  local container sources environment config
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then return; fi
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
   if ! has_data_dir_among "${sources}"; then
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
-  port=$(jq -r '.Config.Env[] | capture("^PGEDGE_HTTP__PORT=(?<port>.*)").port' <<<"${container}")
-  if [[ -n "${port}" && "${port}" != "${API_URL##*:}" ]]; then
-    die 78 "${SERVICE} serves its API on port ${port}, not ${API_URL##*:}" "${fix}"
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
   fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local mounts
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}" \
+    | map_container_paths "${mounts}"
 }
 
 has_data_dir_among() {
@@ -1647,5 +2086,6 @@ exec 3>&2
 SELF=$(realpath -- "$0")
 COPY_DIR=''
 EVIDENCE_FILES=()
+AWAITED_PROBES=()
 declare -A OPTIONS=()
 main "$@"

@@ -76,6 +76,44 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: 'The last backup on {{ $labels.host }} is incomplete. See plan-recovery/log' }
+      - alert: ControlPlaneOffHostCopyMissing
+        expr: >-
+          plan_watch_timestamp_seconds{cluster="acme"}
+          unless on (cluster, host) time() - plan_off_host_copy_timestamp_seconds < 48 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'No backup has been copied off {{ $labels.host }} in 48 hours' }
+      - alert: ControlPlanePromotionHeld
+        expr: plan_promotion_holds{cluster="acme"} > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations: { summary: 'A recovery keeps {{ $value }} database nodes read-only. Run recover.sh on {{ $labels.host }}' }
+      - alert: ControlPlaneDatabaseHasOneCopy
+        expr: >-
+          plan_database_losses_to_last_copy{cluster="acme"} <= 1
+          and on (cluster, host, database) plan_database_off_host_repository == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'Losing one host loses database {{ $labels.database }} for good. Add an instance or an off-host repository' }
+      - alert: ControlPlaneDatabaseHasNoRepository
+        expr: plan_database_off_host_repository{cluster="acme"} == 0
+        for: 5m
+        labels: { severity: info }
+        annotations: { summary: 'Database {{ $labels.database }} has no repository off its hosts, so losing them all loses it for good' }
+      - alert: ControlPlaneDatabaseBackupMissing
+        expr: >-
+          plan_database_off_host_repository{cluster="acme"} == 1
+          unless on (cluster, host, database) plan_database_backup_age_seconds <= 8 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'The last rehearsal found no backup of database {{ $labels.database }} from the 8 days before it' }
+      - alert: ControlPlaneOneHostStopsWrites
+        expr: >-
+          plan_database_losses_to_read_only{cluster="acme"} <= 1
+          or plan_losses_to_lose_quorum{cluster="acme"} <= 1
+        for: 5m
+        labels: { severity: info }
+        annotations: { summary: 'Losing one host makes {{ $labels.database }}{{ $labels.quorum }} read-only. The rehearsal says which' }
       - alert: ControlPlaneStackFileStale
         expr: plan_stack_stale_nodes{cluster="acme"} > 0
         for: 5m

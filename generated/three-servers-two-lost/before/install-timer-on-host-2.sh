@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# before/install-timer-on-host-2.sh: install timers on host-2 for a backup every day and a rehearsal every week
+# before/install-timer-on-host-2.sh: install timers on host-2 for a backup every day, a rehearsal every week and a check every minute
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-2 (192.168.104.2).
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
-# Copies the scripts to /usr/local/lib, so that the bundle can be moved, and takes the first backup. Run it again
-# whenever you compile a new bundle.
+# Copies the scripts to /usr/local/lib (or /opt, if that is read-only), so that the bundle can be moved, and takes the
+# first backup. Run it again whenever you compile a new bundle.
 #
 # Options:
 #   --apply   make the changes
@@ -15,6 +15,32 @@
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   remove_watch_timer:  [rarely, if --remove is given]
+#     543   systemctl disable --now plan-acme-host-2-watch.timer
+#     545   rm /etc/systemd/system/plan-acme-host-2-watch.{service,timer}
+#   remove_timers:  [rarely, if --remove is given]
+#     728   systemctl disable --now plan-acme-host-2-{snapshot,rehearse}.timer
+#     730   rm {/etc/systemd/system/,/var/lib/systemd/timers/stamp-}plan-acme-host-2-{snapshot,rehearse}.timer
+#     733   rm /etc/systemd/system/plan-acme-host-2@.service {/usr/local/lib,/opt,/var/lib}/plan-acme-host-2
+#     735   systemctl daemon-reload
+#   install_timer_scripts:
+#     635   write {/usr/local/lib,/opt,/var/lib}/plan-acme-host-2/...  (the scripts and tools, in the first that is writable)
+#     637   rm {/usr/local/lib,/opt,/var/lib}/plan-acme-host-2/{tools,tools.new}
+#   enable_timers:
+#     672   write /etc/systemd/system/plan-acme-host-2@.service
+#     697   write /etc/systemd/system/plan-acme-host-2-snapshot.timer
+#     697   write /etc/systemd/system/plan-acme-host-2-rehearse.timer
+#     688   systemctl daemon-reload
+#     690   systemctl enable --now plan-acme-host-2-{snapshot,rehearse}.timer
+#   install_watch_timer:
+#     495   write {/usr/local/lib,/opt,/var/lib}/plan-acme-host-2/{before/watch.sh,run-watch.sh}
+#     498   write /etc/systemd/system/plan-acme-host-2-watch.{service,timer}
+#     519   systemctl daemon-reload
+#     521   systemctl enable --now plan-acme-host-2-watch.timer  (every minute, it writes plan.prom for node_exporter)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -41,17 +67,19 @@ readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='' ['--remove']='')
 
-# ---- main: the preflight checks, then the steps. Every change goes through `run`.
+# ---- main: the preflight checks, then the steps.
 
 preflight() {
   if [[ ! -d /run/systemd/system ]]; then
     die 69 'this machine does not run systemd' 'use the cron lines in RUNBOOK.md'
   fi
   require_this_machine
+  require_writable_unit_directory
+  INSTALL_DIR=$(get_install_directory "plan-${CLUSTER}-${HOST}")
   if [[ -n "${OPTIONS[--remove]:-}" ]]; then return; fi
   require_timer_scripts
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
-  require_commands tar
+  require_gnu_tar
   require_own_host
   require_live_etcd
   require_room_for_backup
@@ -59,17 +87,63 @@ preflight() {
 
 apply() {
   local name="plan-${CLUSTER}-${HOST}"
+  # Rarely: --remove is given
   if [[ -n "${OPTIONS[--remove]:-}" ]]; then
-    step "Remove the timers and /usr/local/lib/${name}" remove_timers "${name}"
+    step "Remove ${name}-watch.timer" remove_watch_timer "${name}"
+    step "Remove the other timers and ${INSTALL_DIR}" remove_timers "${name}" "${INSTALL_DIR}"
     return
   fi
-  step "Copy the scripts to /usr/local/lib/${name}" install_timer_scripts "${name}"
+  step "Copy the scripts to ${INSTALL_DIR}" install_timer_scripts "${INSTALL_DIR}"
   step "Enable ${name}-snapshot.timer and ${name}-rehearse.timer" \
-    enable_timers "${name}" '*-*-* 03:00' 'Sun *-*-* 04:30'
-  step 'Take the first backup' take_first_backup "${name}"
+    enable_timers "${name}" "${INSTALL_DIR}" '*-*-* 03:00' 'Sun *-*-* 04:30'
+  step "Enable ${name}-watch.timer, which runs watch.sh every minute" install_watch_timer "${name}" "${INSTALL_DIR}"
+  step 'Take the first backup' take_first_backup "${INSTALL_DIR}"
 }
 
 # ---- functions
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
 
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
@@ -144,8 +218,13 @@ is_one_of() {
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
+  require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
   fi
@@ -376,6 +455,97 @@ require_etcd_tools() {
   done
 }
 
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+require_gnu_tar() {
+  local version
+  require_commands tar
+  version=$(tar --version 2>&1) || true
+  if [[ "${version}" != *'GNU tar'* ]]; then
+    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
+  fi
+  require_version 1.29 tar --version
+}
+
+install_watch_timer() {
+  local name="$1" directory="$2"
+  # Change: write {/usr/local/lib,/opt,/var/lib}/${name}/{before/watch.sh,run-watch.sh}
+  run write_file "${directory}/before/watch.sh" <"${SELF%/*}/watch.sh"
+  write_watch_runner "${directory}/run-watch.sh"
+  # Change: write /etc/systemd/system/${name}-watch.{service,timer}
+  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-watch.service" <<END
+[Unit]
+Description=Control Plane quorum and backup checks on ${HOST}
+
+[Service]
+Type=oneshot
+ExecStart=/bin/bash ${directory}/run-watch.sh
+TimeoutStartSec=2min
+END
+  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-watch.timer" <<END
+[Unit]
+Description=Control Plane monitoring timer on ${HOST}
+
+[Timer]
+OnCalendar=minutely
+AccuracySec=10s
+
+[Install]
+WantedBy=timers.target
+END
+  # Change: systemctl daemon-reload
+  run systemctl daemon-reload
+  # Change: systemctl enable --now ${name}-watch.timer (every minute, it writes plan.prom for node_exporter)
+  run systemctl enable --now "${name}-watch.timer"
+}
+
+# It looks for node_exporter on every run, so that the two can be installed in either order.
+write_watch_runner() {
+  local path="$1"
+  run write_file "${path}" <<'END'
+# Writes metrics for node_exporter. Without node_exporter, the unit fails unless watch.sh reports OK.
+watch="${0%/*}/before/watch.sh"
+for directory in /var/lib/prometheus/node-exporter /var/lib/node_exporter{/textfile_collector,}; do
+  if [[ ! -d "${directory}" ]]; then continue; fi
+  metrics=$(bash "${watch}" --metrics) || { echo "${metrics}" && exit 1; }
+  install -m 644 /dev/stdin "${directory}/plan.new" <<<"${metrics}" && mv -fT "${directory}"/plan.{new,prom}
+  exit
+done
+exec bash "${watch}"
+END
+}
+
+remove_watch_timer() {
+  local name="$1"
+  # Change: systemctl disable --now ${name}-watch.timer
+  if [[ -e "/etc/systemd/system/${name}-watch.timer" ]]; then run systemctl disable --now "${name}-watch.timer"; fi
+  # Change: rm /etc/systemd/system/${name}-watch.{service,timer}
+  run rm -f -- "/etc/systemd/system/${name}-watch."{service,timer}
+}
+
 # Points etcdctl at this host's member. Without a leader, nobody can log in to it.
 require_live_etcd() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
@@ -409,21 +579,62 @@ require_backup_space() {
 
 # What an interrupted backup has left may be all that fills the disk, so create_backup checks after removing it.
 require_room_for_backup() {
+  require_backup_disk
   if [[ ! -d plan-recovery/snapshots/.partial ]]; then require_backup_space; fi
+}
+
+require_backup_disk() {
+  require_responding "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
+}
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+require_responding() {
+  local path="$1" fix="$2"
+  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
+}
+
+# Prints the directory for the installed scripts. On an immutable operating system, all of /usr is read-only.
+get_install_directory() {
+  local name="$1"
+  local parent existing
+  for parent in /usr/local/lib /opt /var/lib; do
+    existing=$(get_existing_parent "${parent}")
+    if [[ -w "${existing}" ]]; then
+      echo "${parent}/${name}"
+      return
+    fi
+  done
+  die 78 '/usr/local/lib, /opt and /var/lib are all read-only' 'use the cron lines in RUNBOOK.md'
+}
+
+require_writable_unit_directory() {
+  local existing
+  existing=$(get_existing_parent /etc/systemd/system)
+  if [[ ! -w "${existing}" ]]; then die 78 '/etc/systemd/system is read-only' 'use the cron lines in RUNBOOK.md'; fi
 }
 
 require_timer_scripts() {
   local script
-  for script in "${SELF%/*}/"{snapshot,rehearse}"-on-${HOST}.sh"; do
+  for script in "${SELF%/*}/"{snapshot,rehearse}"-on-${HOST}.sh" "${SELF%/*}/watch.sh"; do
     if [[ ! -s "${script}" ]]; then die 78 "${script} is missing" 'copy the whole bundle again'; fi
   done
 }
 
 # Files are replaced one at a time, so that existing timers keep working if this is interrupted.
 install_timer_scripts() {
-  local name="$1"
-  local directory="/usr/local/lib/${name}" script
+  local directory="$1"
+  local script
+  # Change: write {/usr/local/lib,/opt,/var/lib}/plan-${CLUSTER}-${HOST}/... (the scripts and tools, in the first that is writable)
   run mkdir -p -- "${directory}/before"
+  # Change: rm {/usr/local/lib,/opt,/var/lib}/plan-${CLUSTER}-${HOST}/{tools,tools.new}
   run rm -rf -- "${directory:?}/tools.new"
   if [[ -n "${BUNDLED_TOOLS_DIR:-}" ]]; then
     run install -D -t "${directory}/tools.new/${BUNDLED_TOOLS_DIR##*/}" -- "${BUNDLED_TOOLS_DIR}"/*
@@ -457,7 +668,8 @@ END
 }
 
 enable_timers() {
-  local name="$1" backup_calendar="$2" rehearsal_calendar="$3"
+  local name="$1" directory="$2" backup_calendar="$3" rehearsal_calendar="$4"
+  # Change: write /etc/systemd/system/${name}@.service
   run install -m 644 /dev/stdin "/etc/systemd/system/${name}@.service" <<END
 [Unit]
 Description=Control Plane backup job on ${HOST}: %i
@@ -466,20 +678,23 @@ After=network-online.target remote-fs.target
 
 [Service]
 Type=oneshot
-ExecStart=/usr/bin/flock /usr/local/lib/${name}/before /bin/bash /usr/local/lib/${name}/run-job.sh %i ${HOST}
+ExecStart=/usr/bin/flock ${directory}/before /bin/bash ${directory}/run-job.sh %i ${HOST}
 TimeoutStartSec=6h
 Nice=19
 IOSchedulingClass=idle
 END
   write_timer "${name}" snapshot "${backup_calendar}"
   write_timer "${name}" rehearse "${rehearsal_calendar}"
+  # Change: systemctl daemon-reload
   run systemctl daemon-reload
+  # Change: systemctl enable --now ${name}-{snapshot,rehearse}.timer
   run systemctl enable --now "${name}-snapshot.timer" "${name}-rehearse.timer"
 }
 
 # The random delay keeps the servers from all doing this at once.
 write_timer() {
   local name="$1" job="$2" calendar="$3"
+  # Change: write /etc/systemd/system/${name}-${job}.timer
   run install -m 644 /dev/stdin "/etc/systemd/system/${name}-${job}.timer" <<END
 [Unit]
 Description=Control Plane backup timer on ${HOST}: ${job}
@@ -497,8 +712,8 @@ END
 
 # Runs the installed copy, which also verifies that it finds its tools.
 take_first_backup() {
-  local name="$1"
-  local script="/usr/local/lib/${name}/before/snapshot-on-${HOST}.sh"
+  local directory="$1"
+  local script="${directory}/before/snapshot-on-${HOST}.sh"
   flock --unlock "${LOCK_FD}"
   if ! bash "${script}" --apply >&3; then
     die 1 'the timers are installed, but the first backup failed' \
@@ -507,13 +722,17 @@ take_first_backup() {
 }
 
 remove_timers() {
-  local name="$1"
+  local name="$1" directory="$2"
   local timer
   for timer in "${name}"-{snapshot,rehearse}.timer; do
+    # Change: systemctl disable --now ${name}-{snapshot,rehearse}.timer
     if [[ -e "/etc/systemd/system/${timer}" ]]; then run systemctl disable --now "${timer}"; fi
+    # Change: rm {/etc/systemd/system/,/var/lib/systemd/timers/stamp-}${name}-{snapshot,rehearse}.timer
     run rm -f -- "/etc/systemd/system/${timer}" "/var/lib/systemd/timers/stamp-${timer}"
   done
-  run rm -rf -- "/etc/systemd/system/${name}@.service" "/usr/local/lib/${name:?}"
+  # Change: rm /etc/systemd/system/${name}@.service {/usr/local/lib,/opt,/var/lib}/${name}
+  run rm -rf -- "/etc/systemd/system/${name}@.service" "${directory:?}"
+  # Change: systemctl daemon-reload
   run systemctl daemon-reload
 }
 
@@ -521,13 +740,16 @@ require_service_manager() { require_commands 'docker'; }
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

@@ -4,8 +4,9 @@
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-2 (192.168.104.2).
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
-# Runs the phase 1 checks that apply to a healthy cluster, restores the archive in a temporary directory, and starts
-# etcd on it on loopback. The Control Plane and its data are not touched. watch.sh reports the result.
+# Runs the checks of phase 1 as on a new machine that has only the archive, restores it in a temporary directory, and
+# starts etcd on it on loopback. It ends with a table of what the loss of which hosts would cost. The Control Plane and
+# its data are not touched. watch.sh reports the result.
 #
 # Options:
 #   --apply   make the changes
@@ -14,6 +15,15 @@
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   create_backup:
+#    1117   etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)
+#   restore_rehearsed_backup:
+#    1734   etcdutl snapshot restore $RUN_DIR/snapshot.db --data-dir $RUN_DIR/copy ...
+#    1739   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on loopback only)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -31,11 +41,13 @@ readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-2'
 readonly API_URL='http://192.168.104.2:3000'
+readonly CLIENT_URL='https://192.168.104.2:2379'
 readonly PEER_URL='https://192.168.104.2:2380'
 readonly NEXT='nothing'
 readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
+readonly DOCKER_SOCKET='/var/run/docker.sock'
 readonly STACK='control-plane'
 readonly STACK_FILE=''
 readonly DEADLINE_SWARM='120'
@@ -43,6 +55,7 @@ readonly DEADLINE_ETCD='60'
 readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 readonly -A CLIENT_URL_OF=(
   ['host-1']='https://192.168.104.1:2379'
   ['host-2']='https://192.168.104.2:2379'
@@ -52,7 +65,7 @@ readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='')
 
-# ---- main: the preflight checks, then the steps. Every change goes through `run`.
+# ---- main: the preflight checks, then the steps.
 
 preflight() {
   require_this_machine
@@ -74,6 +87,7 @@ apply() {
     restore_rehearsed_backup --bump-revision 1000000000 --mark-compacted
   step "3.2 Verify that it has every host and database, and ${HOST} as its only voting member" compare_with_cluster
   step 'Remove the restored copy, and record the result' finish_rehearsal 12 1000000000
+  step 'Work out what the loss of which hosts would cost' report_exposure
 }
 
 # ---- functions
@@ -84,13 +98,47 @@ api_request() {
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
-require_api_certificates() {
-  local argument
-  for argument in "${API_TLS[@]}"; do
-    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
-      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
-    fi
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
   done
+  printf '%s\n' "${filled}"
 }
 
 # Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
@@ -351,8 +399,13 @@ is_listed() {
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
+  require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
   fi
@@ -531,13 +584,18 @@ require_known_server() {
 # The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
+  local version
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
-  require_api_certificates
+  require_valid_api_certificates
   require_renamable_data
   require_free_loopback_ports
   require_service_as_planned
+  if [[ -e "${SCRATCH}/backup/running.json" ]]; then
+    version=$(get_installed_version)
+    require_version_of_backup 'this machine' "${version}"
+  fi
 }
 
 # Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. An archive of this host also supplies the
@@ -556,11 +614,19 @@ load_backup() {
     die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
-    CREDENTIALS_DIR="${directory}"
+    CREDENTIALS_DIR="${directory}" ARCHIVE_DIR="${directory}"
   elif [[ ! -e generated.config.json ]]; then
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
       "use a backup archive of ${HOST}${backup_host:+, or restore this one on a machine with the address of ${backup_host}}"
   fi
+}
+
+# Requires room for the snapshot and the restored data, which can be many times the size of a compressed backup.
+require_room_to_restore() {
+  local file_size snapshot_size
+  file_size=$(stat -L -c %s -- "${BACKUP_FILE}")
+  snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
+  require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
 }
 
 require_local_data() {
@@ -576,8 +642,14 @@ require_local_data() {
 # Exits because this host's data cannot be used, and lists the other sources.
 die_with_backups() {
   local problem="$1"
-  local backups revision created path age best=''
+  local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
   backups=$(list_backups)
+  # Without its log, the database lacks at most the last few changes, so it is usually newer than any backup.
+  if database_revision=$(get_intact_database_revision); then
+    info "Database file: revision ${database_revision}, intact: ${database}"
+    revision="${backups%%$'\t'*}"
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then printf -v best '%q' "${database}"; fi
+  fi
   while IFS=$'\t' read -r revision created path; do
     if [[ -z "${path}" ]]; then continue; fi
     age=$(get_age "${created}")
@@ -590,6 +662,14 @@ die_with_backups() {
   info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
   die 78 "${problem}" "restore a backup: bash recover.sh --from ${best:-FILE}"
 }
+
+# Prints the revision of this host's database file, or fails unless it is idle, consistent and of this cluster.
+get_intact_database_revision() {
+  local database='etcd/member/snap/db' fingerprint
+  [[ -f "${database}" ]] && flock --shared --nonblock "${database}" true || return
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
+  get_snapshot_facts "${database}" | jq -ne --arg ca "${fingerprint}" 'input | select(.ca == $ca).revision'
+} 2>/dev/null
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -631,9 +711,12 @@ poll_until() {
 # Like poll_until, but exits when the time is up.
 wait_for() {
   local limit="$1" subject="$2"
-  if ! poll_until "$@"; then
-    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
-  fi
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
 # Prints how long ago a Unix time was, such as "3 h 12 min".
@@ -706,6 +789,41 @@ require_etcd_tools() {
   done
 }
 
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+require_gnu_tar() {
+  local version
+  require_commands tar
+  version=$(tar --version 2>&1) || true
+  if [[ "${version}" != *'GNU tar'* ]]; then
+    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
+  fi
+  require_version 1.29 tar --version
+}
+
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
 list_archives() {
@@ -721,6 +839,10 @@ list_archives() {
 list_backup_files() {
   local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
   local -a newer=() older=()
+  if ! is_responding "${directory}"; then
+    warn "the backups in ${directory} are left out, because its file system does not respond"
+    return 0
+  fi
   if [[ ! -d "${directory}" ]]; then return 0; fi
   archives=$(list_archives)
   snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
@@ -745,39 +867,17 @@ list_backups() {
       revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
       created=$(stat -L -c %Y -- "${file}") || created=''
     else
-      summary=$(tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') || summary=''
+      summary=$(timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
+        || summary=''
       read -r revision created <<<"${summary}"
     fi
     printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
   done <<<"${files}" 2>/dev/null
 }
 
-# Prints "encrypted", "archive" or "snapshot". The content decides, because files get renamed in transit.
-get_backup_format() {
-  local file="$1" magic
-  magic=$(head -c 18 -- "${file}" | tr -d '\0')
-  case "${magic}" in
-    age-encryption.org) echo encrypted ;;
-    manifest.json) echo archive ;;
-    *) echo snapshot ;;
-  esac
-}
-
 # Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
 hash_stream() {
   openssl dgst -sha256 -r | cut -d ' ' -f 1
-}
-
-# Writes the etcd snapshot in an archive to standard output.
-stream_snapshot() {
-  local file="$1" format="$2"
-  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
-  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
-  if [[ "${format}" == 'encrypted' ]]; then
-    age --decrypt --identity "${OPTIONS[--identity]}" <"${file}" | "${extract[@]}"
-  else
-    "${extract[@]}" <"${file}"
-  fi
 }
 
 # Exits because a backup is unusable.
@@ -837,29 +937,6 @@ open_snapshot() {
     <<<"${facts}" >"${directory}/manifest.json"
 }
 
-# Copies the first 16 MiB of an archive, decrypted, to a file. They hold everything except the snapshot.
-read_archive_head() {
-  local file="$1" format="$2" target="$3" identity="${OPTIONS[--identity]:-}" size error
-  if [[ "${format}" == 'archive' ]]; then
-    size=$(stat -L -c %s -- "${file}")
-    if ((size % 10240 != 0)); then reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'; fi
-    head -c 16M -- "${file}" >"${target}"
-    return
-  fi
-  if [[ -z "${identity}" ]]; then
-    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
-  fi
-  if [[ ! -f "${identity}" ]]; then die 64 "key file ${identity} not found" 'correct the path after --identity'; fi
-  type -P age >/dev/null || die 69 "age is not installed, and ${file} is encrypted" \
-    'install age, or run "age --decrypt" on another machine and use the resulting .tar file'
-  # age also fails when head stops reading, so its exit status means nothing here.
-  error=$({ age --decrypt --identity "${identity}" <"${file}" | head -c 16M >"${target}"; } 2>&1) || true
-  if [[ ! -s "${target}" ]]; then
-    die 78 "cannot decrypt ${file} with ${identity} (${error%%$'\n'*})" \
-      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
-  fi
-}
-
 # Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
 unpack_manifest() {
   local file="$1" archive_head="$2" directory="$3" format cluster
@@ -878,12 +955,16 @@ unpack_manifest() {
   fi
 }
 
-# Verifies every file in an archive against the manifest, and extracts all of them except the snapshot.
+# Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
 open_archive() {
-  local file="$1" format="$2" directory="$3" checksums expected actual
+  local file="$1" directory="$2" checksums size
   local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
-  type -P tar >/dev/null || die 69 'tar is not installed' 'install tar'
-  read_archive_head "${file}" "${format}" "${archive_head}"
+  require_gnu_tar
+  read_archive_head "${file}" "${directory}"
+  size=$(stat -L -c %s -- "${file}")
+  if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
+    reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
+  fi
   unpack_manifest "${file}" "${archive_head}" "${directory}"
 
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
@@ -894,9 +975,30 @@ open_archive() {
   fi
   rm -- "${archive_head}"
 
-  expected=$(jq -r '.files."snapshot.db"' "${manifest}")
-  actual=$(stream_snapshot "${file}" "${format}" 2>/dev/null | hash_stream) \
+  # With --apply, extract_snapshot verifies the snapshot before anything is stopped. A large one is not read twice.
+  size=$(jq '.size // 0' "${manifest}")
+  if [[ -z "${OPTIONS[--apply]:-}" ]] || ((size < 16 * 1024 * 1024)); then
+    verify_archived_snapshot "${file}" "${directory}"
+  fi
+}
+
+is_plain_archive() {
+  local directory="$1"
+  [[ -z "$(<"${directory}/decoders")" ]]
+}
+
+verify_archived_snapshot() {
+  local file="$1" directory="$2"
+  local checksum
+  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
     || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  require_snapshot_checksum "${file}" "${directory}" "${checksum}"
+}
+
+require_snapshot_checksum() {
+  local file="$1" directory="$2" actual="$3"
+  local expected
+  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json")
   if [[ "${actual}" != "${expected}" ]]; then
     reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
   fi
@@ -906,13 +1008,15 @@ open_archive() {
 # archive, certificates and configuration.
 open_backup() {
   local file="$1" directory="$2" format version ca
+  require_responding "${file}" 'start its server, or use another copy of the backup'
+  if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
   if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
   mkdir -p -- "${directory}"
   format=$(get_backup_format "${file}")
   if [[ "${format}" == 'snapshot' ]]; then
     open_snapshot "${file}" "${directory}"
   else
-    open_archive "${file}" "${format}" "${directory}"
+    open_archive "${file}" "${directory}"
   fi
   version=$(jq -r .storageVersion "${directory}/manifest.json")
   if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
@@ -924,14 +1028,22 @@ open_backup() {
   fi
 }
 
-# Writes the etcd snapshot of a backup that open_backup has verified.
+# Writes the verified etcd snapshot of a backup that has been opened in a directory.
 extract_snapshot() {
-  local file="$1" target="$2" format
-  format=$(get_backup_format "${file}")
-  if [[ "${format}" == 'snapshot' ]]; then
+  local file="$1" directory="$2" target="$3"
+  local extraction checksum
+  if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
     cp -T --reflink=auto -- "${file}" "${target}"
+  elif is_plain_archive "${directory}"; then # two readers at once are faster, unless each has to decode
+    stream_snapshot "${file}" "${directory}" >"${target}" &
+    extraction="$!"
+    verify_archived_snapshot "${file}" "${directory}"
+    wait "${extraction}"
   else
-    stream_snapshot "${file}" "${format}" >"${target}"
+    stream_snapshot "${file}" "${directory}" >"${target}" \
+      || reject_backup "${file}" "is truncated or damaged, or cannot be extracted: $(<"${SCRATCH}/output")"
+    checksum=$(hash_stream <"${target}")
+    require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi
 }
 
@@ -966,6 +1078,25 @@ require_backup_space() {
   fi
 }
 
+require_backup_disk() {
+  require_responding "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
+}
+
+# Keeps other backups and rehearsals out. On a host's very first backup, there is nothing to lock yet.
+lock_backups() {
+  if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi
+  exec {BACKUP_LOCK_FD}<plan-recovery
+  if ! flock --nonblock "${BACKUP_LOCK_FD}"; then
+    die 75 'another backup or rehearsal is running on this machine' 'wait for it, then run this script again'
+  fi
+}
+
+# A share or a transfer can hang at any moment, and must not keep a recovery waiting.
+admit_recovery() {
+  lock_backups
+  flock --unlock "${LOCK_FD}"
+}
+
 remove_partial_backup() {
   if [[ -n "${STAGING_DIR}" ]]; then run rm -rf -- "${STAGING_DIR:?}"; fi
 }
@@ -973,7 +1104,8 @@ remove_partial_backup() {
 # Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
 # does not: an incomplete backup is better than none.
 create_backup() {
-  local trailer_check flushing
+  local trailer_check
+  admit_recovery
   STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
   EXIT_HOOKS+=(remove_partial_backup)
   remove_partial_backup
@@ -982,18 +1114,16 @@ create_backup() {
   collect_configuration "${SCRATCH}/contents" "$@"
 
   # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
+  # Change: etcdctl snapshot save <file> (for a new archive in plan-recovery/snapshots)
   run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
     --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
   has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
   trailer_check="$!"
   write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
-  run_tar --create "${SCRATCH}/contents"
-  sync -- "${STAGING_DIR}/archive.tar" &
-  flushing="$!"
-  run_tar --compare "${SCRATCH}/contents" || reject_new_backup 'the archive differs from the files that were put in it'
   wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
-  run rm -- "${STAGING_DIR}/snapshot.db"
-  wait "${flushing}" || reject_new_backup 'it could not be flushed to disk'
+  pack_archive "${SCRATCH}/contents"
+  run rm -f -- "${STAGING_DIR}/snapshot.db"
+  run sync -- "${STAGING_DIR}/archive.tar" || reject_new_backup 'it could not be flushed to disk'
 
   BACKUP_FILE=$(get_next_archive_path)
   run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
@@ -1021,11 +1151,23 @@ collect_configuration() {
   run cp -RLp -- certificates generated.config.json "${directory}/"
   collect_files "${directory}" "${@:2}"
   collect_service_files "${directory}"
+  describe_control_plane >"${directory}/running.json"
   size=$(du -sk -- "${directory}" | cut -f 1)
   if ((size > 8192)); then # see read_archive_head
     die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
       'remove the large files from before.files or certificates/'
   fi
+}
+
+# Prints what is really running, which the inventory and the stack file only claim to describe.
+describe_control_plane() {
+  local version tls_files service etcd_version
+  version=$(get_api_version "${API_URL}")
+  tls_files=$(list_tls_files 2>/dev/null) || tls_files=''
+  service=$(describe_service)
+  etcd_version=$(get_tool_version etcdutl version)
+  jq --arg version "${version}" --arg tls_files "${tls_files}" --arg etcd "${etcd_version}" \
+    '{$version, tlsFiles: ($tls_files / "\n")} + . | .tools += {$etcd}' <<<"${service}"
 }
 
 collect_files() {
@@ -1034,6 +1176,7 @@ collect_files() {
   for path in "${@:2}"; do
     if [[ "${path}" == /* && -f "${path}" ]]; then
       target=$(realpath --no-symlinks -- "${path}")
+      if [[ -e "${directory}/files${target}" ]]; then continue; fi
       run install -D -m 600 -- "${path}" "${directory}/files${target}"
     elif [[ -n "${path}" ]]; then
       note_missing "${path}"
@@ -1073,19 +1216,6 @@ write_manifest() {
     '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
       + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
     <<<"${checksums}" >"${directory}/manifest.json"
-  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
-}
-
-# Creates the staged archive from a directory and the staged snapshot, or compares it with them.
-run_tar() {
-  local operation="$1" directory="$2"
-  local listing
-  local -a names
-  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
-  mapfile -t names <<<"${listing}"
-  # The ustar format cannot hold a file of 8 GiB.
-  run tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${STAGING_DIR}/archive.tar" \
-    -C "${directory}" manifest.json manifest.sha256 "${names[@]}" -C "${STAGING_DIR}" snapshot.db
 }
 
 get_next_archive_path() {
@@ -1113,11 +1243,421 @@ require_complete_backup() {
   fi
 }
 
+# Prints archive, snapshot, or the program that decodes the file.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n')
+  case "${magic}" in
+    6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
+    6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG
+    1f8b*) echo 'gzip' ;;
+    28b52ffd*) echo 'zstd' ;;
+    fd377a585a*) echo 'xz' ;;
+    425a68*) echo 'bzip2' ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Copies the key that --identity names into memory, because a pipe can be read only once.
+load_identity() {
+  local identity="${OPTIONS[--identity]:-}"
+  if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
+  read_identity "${identity}" >"${SCRATCH}/identity"
+  if [[ ! -s "${SCRATCH}/identity" ]]; then
+    die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
+  fi
+}
+
+read_identity() {
+  local identity="$1"
+  local key=''
+  if [[ "${identity}" == '-' && -t 0 ]]; then
+    info 'Paste the age private key:'
+    read -rs key || true
+    printf '%s' "${key}"
+  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
+    cat -- "${identity}"
+  else
+    die 64 "key file ${identity} not found" \
+      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
+  fi
+}
+
+require_decoder() {
+  local file="$1" decoder="$2"
+  if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
+    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  elif ! type -P "${decoder}" >/dev/null; then
+    die 69 "${decoder} is not installed, and is needed to read ${file}" \
+      "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
+  elif [[ "${decoder}" == 'age' ]]; then
+    load_identity
+  fi
+}
+
+# Passes standard input through the given decoders, outermost first.
+decode_backup() {
+  local decoder="$1"
+  if (($# > 1)); then
+    decode_backup "${decoder}" | decode_backup "${@:2}"
+  elif [[ "${decoder}" == 'age' ]]; then
+    age --decrypt --identity "${SCRATCH}/identity"
+  else
+    "${decoder}" -dc
+  fi
+}
+
+# Writes the first 16 MiB of the decoded archive, which hold everything except the snapshot, to head.tar in a
+# directory, and the decoders that it took to "decoders".
+read_archive_head() {
+  local file="$1" directory="$2"
+  local format error
+  local -a decoders=()
+  head -c 16M -- "${file}" >"${directory}/head.tar"
+  while format=$(get_backup_format "${directory}/head.tar") && [[ "${format}" != 'archive' ]]; do
+    if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
+      die 78 "${file} is not a backup archive, even after ${decoders[*]}" \
+        "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
+    fi
+    require_decoder "${file}" "${format}"
+    decoders+=("${format}")
+    # A decoder also fails when head stops reading, so its exit status means nothing here.
+    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || true
+    if [[ -s "${directory}/head.tar" ]]; then continue; fi
+    if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
+    die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
+      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+  done
+  echo "${decoders[*]}" >"${directory}/decoders"
+}
+
+# Writes the etcd snapshot to standard output, from an archive that has been opened in a directory.
+stream_snapshot() {
+  local file="$1" directory="$2"
+  local -a decoders
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  read -ra decoders <"${directory}/decoders"
+  if ((${#decoders[@]} > 0)); then
+    decode_backup "${decoders[@]}" <"${file}" | "${extract[@]}"
+  else
+    "${extract[@]}" <"${file}"
+  fi
+}
+
+# Prints the table, and records its figures for watch.sh.
+report_exposure() {
+  local rows line
+  rows=$(list_exposure)
+  jq -r '"\(.kind) \(.name) \(.readOnly.count) \(.lastCopy.count) \(.offHost) \(.age // "unknown")"' <<<"${rows}" \
+    | run write_file plan-recovery/exposure
+  format_exposure <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
+}
+
+# Prints a JSON object for each quorum and each database: kind, name, readOnly and lastCopy (each the smallest
+# loss that has this effect, as a count and in words), offHost (yes, no or unknown), and the age of the newest backup.
+list_exposure() {
+  local hosts down voters key
+  if ! hosts=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -nc 'input.hosts'); then
+    die 75 "the API at ${API_URL} does not list the hosts" 'run this script again'
+  fi
+  down=$(jq -c 'map(select(.status.state == "unreachable").id)' <<<"${hosts}")
+  voters=$(get_known_voters "${PEER_URL}" | jq -Rc 'split(",")')
+  describe_quorum 'etcd' | assess_losses "${down}" "${voters}"
+  assess_orchestrator_losses "${down}" "${hosts}"
+  for key in ${LIVE_KEYS}; do
+    if [[ "${key}" == /databases/* ]]; then describe_database "${key##*/}" | assess_losses "${down}" "${voters}"; fi
+  done
+}
+
+# Adds readOnly and lastCopy to a row, given JSON lists of the hosts that are down and of the voters.
+# A database is read-only once none of its nodes has a primary. A node of one instance keeps writing without etcd, and
+# one with replicas does not. So it takes either every instance, or the single instances and etcd's quorum.
+assess_losses() {
+  local down="$1" voters="$2"
+  jq -c --argjson down "${down}" --argjson voters "${voters}" '
+    def loss($hosts; $more; $among): ([$more, 0] | max) as $more | {
+      count: (($hosts | length) + $more),
+      words: ([($hosts | select(length > 0) | join(", ")),
+        ($among | select($more > 0) | if $more < length then "any \($more) of " else "" end + join(", "))]
+        | if length == 0 then "already" else join(" and ") end)};
+    def quorum_loss($also): ($voters - $down - $also | sort) as $rest
+      | loss($also; ($rest | length) - ($voters | length / 2 | floor); $rest);
+    if .kind == "quorum" then .readOnly = quorum_loss([]) | .lastCopy = loss($voters - $down | sort; 0; [])
+    else
+      .lastCopy = loss(([.nodes[][]] | unique) - $down; 0; [])
+      | quorum_loss(([.nodes[] | select(length == 1)[]] | unique) - $down) as $without_etcd
+      | .readOnly = if $without_etcd.count < .lastCopy.count then $without_etcd else .lastCopy end
+    end'
+}
+
+# Prints the row of a quorum. Its backup is the off-host copy of the archive.
+describe_quorum() {
+  local name="$1"
+  local copied now off_host='no' age='"none"'
+  if copied=$(sed -n 's/^time \([0-9]\+\)$/\1/p' plan-recovery/off-host-copy 2>/dev/null) && [[ -n "${copied}" ]]; then
+    now=$(date +%s)
+    off_host='yes' age=$((now - copied))
+  fi
+  printf '{"kind": "quorum", "name": "%s", "offHost": "%s", "age": %s}\n' "${name}" "${off_host}" "${age}"
+}
+
+# Prints the row of a database, with the hosts of each of its nodes.
+describe_database() {
+  local database="$1"
+  local entry repository age='none'
+  if ! entry=$(api_request 15 -f "${API_URL}/v1/databases/${database}" | jq -nce 'input | select(.spec.nodes)'); then
+    warn "database ${database} is missing from the table, because the API at ${API_URL} does not describe it"
+    return
+  fi
+  repository=$(find_off_host_repository "${entry}")
+  if [[ "${repository}" != 'no' ]]; then age=$(get_backup_age "${entry}" "${repository}"); fi
+  jq -c --arg off_host "${repository%% *}" --arg age "${age}" '{kind: "database", name: .id, offHost: $off_host,
+    age: ($age | tonumber? // $age), nodes: [.instances // [] | group_by(.node_name)[] | map(.host_id)]}' <<<"${entry}"
+}
+
+# Prints NODE, the number that pgBackRest gives the repository, whether this host has an instance of the node, and the
+# repository's endpoint or its path on the host.
+list_repositories() {
+  local entry="$1"
+  jq -r --arg host "${HOST}" '.spec as $spec | $spec.nodes[] as $node
+    | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
+    | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
+    | (if .type | IN("posix", "cifs") | not then
+         "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
+       else (.base_path // "/") as $path
+         | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
+         | max_by(.destination_path | length)
+         | if . == null then $path else .host_path + $path[(.destination_path | length):] end
+       end) as $place
+    | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' <<<"${entry}"
+}
+
+# Prints "yes NODE NUMBER" for a repository that outlives the database's hosts, preferably of a node that runs here;
+# otherwise "no", or "unknown" if only other hosts can see what kind of file system holds it.
+find_off_host_repository() {
+  local entry="$1"
+  local repositories hosts node number is_local place server result='no' has_seen_path=''
+  repositories=$(list_repositories "${entry}" | sort -s -k 3,3r)
+  hosts=$(jq -r '[.spec.nodes[].host_ids[]] | unique | join(" ")' <<<"${entry}")
+  while read -r node number is_local place; do
+    if [[ "${place}" == //* ]]; then
+      server=$(get_address_in "${place}")
+    elif [[ -z "${place}" ]] || is_listed "${place}" "${has_seen_path}"; then
+      continue
+    elif [[ "${is_local}" != 'true' ]] || ! is_responding "${place}"; then
+      result='unknown'
+      continue
+    elif ! server=$(get_file_server "${place}"); then
+      has_seen_path+=" ${place}"
+      continue
+    fi
+    if ! is_address_of_hosts "${server}" "${hosts}"; then
+      echo "yes ${node} ${number}"
+      return
+    fi
+  done <<<"${repositories}"
+  echo "${result}"
+}
+
+is_address_of_hosts() {
+  local address="$1" hosts="$2"
+  local host
+  for host in ${hosts}; do
+    if is_listed "${address}" "localhost 127.0.0.1 ${host} ${ADDRESSES_OF["${host}"]:-}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the age in seconds of a database's newest backup, or none, or unknown. pgBackRest itself is asked about a
+# node that runs here. For the other nodes, only the Control Plane's record of its backup tasks can be reached.
+get_backup_age() {
+  local entry="$1" repository="$2"
+  local database node number instance finished='' asked='' tasks now
+  read -r _ node number <<<"${repository}"
+  database=$(jq -r .id <<<"${entry}")
+  instance=$(jq -r --arg host "${HOST}" --arg node "${node}" \
+    '.instances[]? | select(.host_id == $host and .node_name == $node).id' <<<"${entry}")
+  if [[ -n "${instance}" ]]; then
+    # pgBackRest exits with 0 even if it cannot read the repository. Status 2 means that it has no backup.
+    if ! finished=$(get_repository_info "${instance}" "${number}" 2>/dev/null | jq -nr 'input[0]
+      | if .status.code | IN(0, 1, 2) then [.backup[]?.timestamp.stop] | max // "" else error end' 2>/dev/null); then
+      echo unknown
+      return
+    fi
+    asked="${node}"
+  fi
+  if [[ -z "${finished}" ]]; then
+    if ! tasks=$(api_request 15 -f "${API_URL}/v1/databases/${database}/tasks?sort_order=desc&limit=1000"); then
+      echo unknown
+      return
+    fi
+    finished=$(jq -r --arg asked "${asked}" '[.tasks[]? | select(.type == "node_backup" and .status == "completed"
+      and .node_name != $asked).completed_at] | max // empty' <<<"${tasks}")
+    if [[ -n "${finished}" ]]; then finished=$(date -d "${finished}" +%s); fi
+  fi
+  now=$(date +%s)
+  if [[ -z "${finished}" ]]; then echo none; else echo "$((now - finished))"; fi
+}
+
+format_exposure() {
+  jq -rs '
+    def age: if . == "none" then "no backup yet" elif type != "number" then "age unknown"
+      elif . < 7200 then "\(. / 60 | floor) min old" elif . < 172800 then "\(. / 3600 | floor) h old"
+      else "\(. / 86400 | floor) days old" end;
+    [["", "READ-ONLY AFTER LOSING", "LAST COPY LOST WITH", "BACKUP OFF THOSE HOSTS"],
+     (.[] | [.name, .readOnly.words, .lastCopy.words, if .offHost == "no" then "NONE" else "\(.offHost), \(.age | age)" end])]
+    | (transpose | map(map(length) | max)) as $widths
+    | .[] | [to_entries[] | .value + " " * ($widths[.key] + 2 - (.value | length))] | add | sub(" +$"; "")'
+}
+
+is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
+
+# Prints where a file can be read before anything is installed, or fails.
+locate_file() {
+  local path="$1"
+  local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
+  if ! is_new_machine_view && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
+    printf '%s\n' "${path}"
+  elif [[ -e "${archived}" ]]; then
+    printf '%s\n' "${archived}"
+  else
+    return 1
+  fi
+}
+
+require_file() {
+  local path="$1" user="$2"
+  if locate_file "${path}" >/dev/null; then return; fi
+  if is_new_machine_view; then fail_rehearsal "does not contain ${path}, which ${user} needs"; fi
+  die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
+}
+
+# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
+# snapshots and archives of earlier releases have none.
+get_recorded() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# Without them the API would not start, or would refuse the scripts in phase 4, when the databases are already down.
+require_valid_api_certificates() {
+  local paths path file
+  paths=$(
+    printf '%s\n' "${API_TLS[@]}"
+    if [[ -n "${ARCHIVE_DIR:-}" ]]; then get_recorded '.tlsFiles[]'; fi
+    list_tls_files 2>/dev/null || true # a new machine has no service to ask
+  )
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then continue; fi
+    require_file "${path}" 'the API'
+    file=$(locate_file "${path}")
+    if has_expired_certificate "${file}"; then
+      die 78 "the API certificate ${path} has expired" \
+        "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
+    fi
+  done <<<"${paths}"
+}
+
+# A bundle of several CAs stays usable when some of them have expired.
+has_expired_certificate() {
+  local file="$1"
+  local count text
+  count=$(grep -c 'BEGIN CERTIFICATE' -- "${file}") || return
+  text=$(openssl x509 -noout -text -in "${file}" 2>/dev/null) || return
+  if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
+  ! openssl x509 -noout -checkend 0 -in "${file}" >/dev/null
+}
+
+# Prints the server of the network file system that holds a path, or fails if the path is on a local disk.
+get_file_server() {
+  local path="$1"
+  local directory mount type source
+  directory=$(realpath --canonicalize-missing -- "${path}")
+  directory=$(get_existing_parent "${directory}")
+  mount=$(findmnt --noheadings --raw --output FSTYPE,SOURCE --target "${directory}" | tail -n 1) || return
+  read -r type source <<<"${mount}"
+  if [[ ! "${type}" =~ ^(nfs4?|cifs|smb3|ceph|glusterfs|lustre|gpfs|beegfs|afs|9p|virtiofs|fuse|fuse\..+)$ ]]; then
+    return 1
+  fi
+  get_address_in "${source}"
+}
+
+# Prints the host in a URL, in [USER@]HOST:PATH or in //HOST/SHARE.
+get_address_in() {
+  local location="$1"
+  location="${location#*//}"
+  location="${location%%/*}"
+  location="${location#*@}"
+  if [[ "${location}" =~ ^\[(.*)\] ]]; then echo "${BASH_REMATCH[1]}"; else echo "${location%%:*}"; fi
+}
+
+pack_archive() {
+  local directory="$1"
+  local archive="${STAGING_DIR}/archive.tar"
+  local -a copied=()
+  if ! pack_in_place "${directory}"; then
+    copied=(snapshot.db)
+    run call_tar --create "${archive}" "${directory}" "${copied[@]}"
+  fi
+  if ! run call_tar --compare "${archive}" "${directory}" "${copied[@]}"; then
+    reject_new_backup 'the archive differs from the files that were put in it'
+  fi
+}
+
+# Calls tar on an archive with the manifest in a directory, the files that it lists, and the named staged files.
+call_tar() {
+  local operation="$1" archive="$2" directory="$3"
+  local listing
+  local -a names
+  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
+  mapfile -t names <<<"${listing}"
+  if (($# > 3)); then names+=(-C "${STAGING_DIR}" "${@:4}"); fi
+  # The ustar format cannot hold a file of 8 GiB.
+  tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${archive}" \
+    -C "${directory}" manifest.json manifest.sha256 "${names[@]}"
+}
+
+# Writes all of the archive that precedes the snapshot's data to a file.
+write_archive_head() {
+  local directory="$1" target="$2"
+  local block
+  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
+  # Both calls of tar fail, because the archive is cut off.
+  call_tar --create - "${directory}" snapshot.db | head -c 9M >"${target}" || true
+  block=$(tar --list --block-number --file "${target}" | sed -n 's/^block \([0-9]*\): snapshot\.db$/\1/p') || true
+  [[ -n "${block}" ]] && truncate --size "$(((block + 1) * 512))" -- "${target}"
+} 2>/dev/null
+
+# ext4 and XFS can insert whole blocks at the start of a file, which turns the snapshot into the archive without
+# writing it a second time. Elsewhere this fails, and leaves the snapshot as it is.
+pack_in_place() {
+  local directory="$1"
+  local head="${SCRATCH}/head.tar" snapshot="${STAGING_DIR}/snapshot.db" block=4096 record=81920 length size
+  write_archive_head "${directory}" "${head}" || return
+  length=$(stat -c %s -- "${head}")
+  printf '%*s' "$(((block - length % block) % block))" '' >>"${directory}/manifest.json" # JSON ignores white space
+  write_archive_head "${directory}" "${head}" || return
+  length=$(stat -c %s -- "${head}")
+  run fallocate --insert-range --offset 0 --length "${length}" -- "${snapshot}" || return
+
+  # A tar file ends with at least two blocks of zeros, and on a record boundary.
+  size=$(stat -c %s -- "${snapshot}")
+  if ! run dd "if=${head}" "of=${snapshot}" bs=1M conv=notrunc \
+    || ! run truncate --size "$((((size + 1536) / record + 1) * record))" -- "${snapshot}" \
+    || ! run mv -T -- "${snapshot}" "${STAGING_DIR}/archive.tar"; then
+    reject_new_backup "it could not be written: $(<"${SCRATCH}/output")"
+  fi
+}
+
 # From here on, any failure is recorded. Otherwise watch.sh would keep reporting the last success.
 begin_rehearsal() {
-  RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_REVISION=0 RESTORE_SECONDS=0
-  BACKUP_FILE=$(list_archives | sed -n 1p)
+  lock_backups
+  RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_FILE='' BACKUP_REVISION=0 RESTORE_SECONDS=0
   if ! is_dry_run; then EXIT_HOOKS+=(end_rehearsal); fi
+  require_backup_disk
+  BACKUP_FILE=$(list_archives | sed -n 1p)
 }
 
 # After a failure, the log of the temporary etcd stays.
@@ -1163,13 +1703,15 @@ load_live_keys() {
   done
 }
 
-# Runs phase 1's checks on the archive. From here on, etcd and etcdctl use only the archive's credentials.
+# Runs phase 1's checks as on a new machine that has only the archive. From here on, etcd and etcdctl use only
+# the archive's credentials.
 verify_rehearsed_backup() {
   local missing voter
+  admit_recovery
   run renice -n 10 -p "$$" || true
   run ionice -c 3 -p "$$" || true
   LIVE_REVISION=$(get_current_revision)
-  SOURCE='backup' CREDENTIALS_DIR=''
+  SOURCE='backup' CREDENTIALS_DIR='' NEW_MACHINE='yes'
   load_backup
   if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
   for voter in ${BACKUP_VOTERS}; do
@@ -1179,7 +1721,7 @@ verify_rehearsed_backup() {
   require_complete_backup "${missing}"
   require_service_in_backup "${CREDENTIALS_DIR}"
   require_recoverable_host "${CREDENTIALS_DIR}"
-  require_free_space "${BACKUP_FILE}" 2
+  require_room_to_restore
 }
 
 # The arguments are further options for etcdutl.
@@ -1188,8 +1730,13 @@ restore_rehearsed_backup() {
   started=$(get_uptime)
   remove_rehearsal_data
   run mkdir -p -- "${RUN_DIR}"
-  run extract_snapshot "${BACKUP_FILE}" "${RUN_DIR}/snapshot.db"
+  run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${RUN_DIR}/snapshot.db"
+  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db --data-dir ${RUN_DIR}/copy ...
   restore_snapshot "${RUN_DIR}/snapshot.db" "${RUN_DIR}/copy" "$@"
+  if ! flock --timeout 10 "${LOCK_FD}"; then # it would need the same ports
+    die 75 'a recovery script is running on this machine' 'wait for it, then run this script again'
+  fi
+  # Change: etcd --data-dir ${RUN_DIR}/copy ... --force-new-cluster ... (on loopback only)
   if ! start_temporary_etcd "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; then
     failure=$(get_etcd_failure)
     die 78 "etcd does not start on the restored data: ${failure:-no error reported}" \
@@ -1215,7 +1762,7 @@ compare_with_cluster() {
 # A backup that is a whole revision bump behind was taken before the last recovery.
 finish_rehearsal() {
   local token_window="$1" revision_bump="$2"
-  local created now elapsed loss writes=$((LIVE_REVISION - BACKUP_REVISION))
+  local created now elapsed loss needs writes=$((LIVE_REVISION - BACKUP_REVISION))
   stop_temporary_etcd
   run rm -rf -- "${RUN_DIR:?}"
   created=$(jq -r .created "${CREDENTIALS_DIR}/manifest.json")
@@ -1229,6 +1776,63 @@ finish_rehearsal() {
   fi
   REHEARSAL_RESULT='passed' RESTORE_SECONDS=$((RESTORE_SECONDS + token_window))
   info "This cluster could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
+  needs=$(get_recorded '[.image, (.tools | to_entries[] | select(.value != "") | "\(.key) \(.value)")] - [null] | join(", ")')
+  if [[ -n "${needs}" ]]; then info "Besides the bundle and the archive, a new machine needs: ${needs}"; fi
+}
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+require_responding() {
+  local path="$1" fix="$2"
+  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
+}
+
+# Prints the version of the Control Plane at an API URL, or "unknown".
+get_api_version() {
+  local url="$1"
+  api_request 5 -f "${url}/v1/version" | jq -ner 'input.version | strings' 2>/dev/null || echo unknown
+}
+
+# Prints a number that orders minor releases, or 0 for a development build.
+get_release_number() {
+  local version="$1"
+  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
+    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
+  else
+    echo 0
+  fi
+}
+
+# Refuses a Control Plane of an older release than the one that wrote the data, and warns about any other difference.
+require_compatible_version() {
+  local subject="$1" actual="$2" origin="$3" expected="$4"
+  local actual_number expected_number
+  actual_number=$(get_release_number "${actual}")
+  expected_number=$(get_release_number "${expected}")
+  if ((expected_number == 0 || actual_number == expected_number)); then
+    return
+  elif ((actual_number == 0)); then
+    warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
+  elif ((actual_number > expected_number)); then
+    warn "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
+  else
+    die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
+      "change it to ${expected}, then run this script again"
+  fi
+}
+
+require_version_of_backup() {
+  local subject="$1" actual="$2"
+  local expected
+  expected=$(get_recorded .version)
+  if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
 }
 
 # Converts the output of "docker service inspect" to a stack file. It fails for services that use secrets or configs,
@@ -1280,19 +1884,67 @@ map_container_paths() {
     | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
 }
 
-# Prints the files on this host that the Control Plane's container needs in order to start.
-list_service_files() {
-  local id container mounts config
+# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
+inspect_own_container() {
+  local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  container=$(docker_once inspect "${id}") || return
-  mounts=$(jq -c '.[0].Mounts // []' <<<"${container}")
-  config=$(jq -r '.[0].Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' \
-    <<<"${container}" | map_container_paths "${mounts}")
-  printf '%s\n' "${config}"
+  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
+}
+
+# Prints where the API's TLS files are on this host.
+list_tls_files() {
+  local container mounts config
+  container=$(inspect_own_container) || return
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  config=$(get_config_path "${container}")
   {
-    jq -r '.[0].Config.Env[]?' <<<"${container}" | filter_tls_variables
+    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
     if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
   } | map_container_paths "${mounts}"
+}
+
+# Prints the paths on this host that the container mounts, or that its variables name.
+list_container_paths() {
+  local container="$1"
+  local mounts
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  jq -r '.[] | select(.Type != "volume").Source' <<<"${mounts}"
+  jq -r '.Config.Env[]? | capture("^[^=]+=(?<path>/.*)").path' <<<"${container}" | map_container_paths "${mounts}"
+}
+
+# Prints the files on this host that the Control Plane's container needs in order to start. A large file is a program
+# rather than configuration.
+list_service_files() {
+  local container paths path
+  container=$(inspect_own_container) || return
+  get_config_path "${container}"
+  paths=$(list_container_paths "${container}")
+  while IFS= read -r path; do
+    if is_responding "${path}"; then find -L "${path}" -maxdepth 0 -type f -size -1025k || true; fi
+  done <<<"${paths}"
+  list_tls_files
+}
+
+# Prints the image, the variables and the mounted directories of the Control Plane's container, as JSON.
+describe_service() {
+  local container paths path docker_version
+  local -a directories=()
+  container=$(inspect_own_container 2>/dev/null) || container='{}'
+  docker_version=$(docker_once info --format '{{json .}}' 2>/dev/null | jq -r '.ServerVersion // ""') || true
+  paths=$(jq -r '.Mounts[]? | select(.Type != "volume" and .Destination != "/plan-recovery").Source' <<<"${container}")
+  while IFS= read -r path; do
+    if ! is_responding "${path}" || [[ -d "${path}" ]]; then directories+=("${path}"); fi
+  done <<<"${paths}"
+  jq --arg docker "${docker_version}" \
+    '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}}' \
+    --args "${directories[@]}" <<<"${container}"
+}
+
+# Prints the version that this host's service runs, or nothing if it has no container.
+get_installed_version() {
+  local image
+  image=$(get_latest_container | jq -r '.Config.Image // empty')
+  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
 }
 
 collect_service_files() {
@@ -1305,6 +1957,21 @@ collect_service_files() {
   mapfile -t paths <<<"${listing}"
   collect_files "${directory}" "${paths[@]}"
   collect_stack_file "${directory}/stack.yaml"
+  if [[ -s "${directory}/stack.yaml" ]]; then collect_stack_dependencies "${directory}"; fi
+}
+
+collect_stack_dependencies() {
+  local directory="$1"
+  local stack listing
+  local -a paths
+  stack=$(read_stack_file "${directory}/stack.yaml")
+  listing=$(list_stack_files "${stack}")
+  mapfile -t paths <<<"${listing}"
+  collect_files "${directory}" "${paths[@]}"
+  listing=$(list_external_objects "${stack}" | paste -sd ,)
+  if [[ -n "${listing}" ]]; then
+    note_missing "${listing//,/, } (external, so stored only in the Swarm: define it in the stack file)"
+  fi
 }
 
 # Takes the inventory's stack file, or else exports the running services. A worker can only use a file.
@@ -1334,6 +2001,7 @@ require_service_in_backup() {
     die 78 "${BACKUP_FILE} has no stack file, which a new Swarm would need" \
       "copy yours to ${expected}, run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
   fi
+  require_deployable_stack "${directory}/stack.yaml"
 }
 
 # A worker revives nothing: it would create a new Swarm from the stack file.
@@ -1346,11 +2014,31 @@ require_revivable_swarm() {
   require_no_autolock
 }
 
-# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
-# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# Prints the Swarm's row of list_exposure, given the API's host entries. A manager that is no host keeps its address.
+assess_orchestrator_losses() {
+  local down="$1" hosts="$2"
+  local managers
+  managers=$(jq -c --argjson hosts "${hosts}" '[.Swarm.RemoteManagers[]? as $manager
+    | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${DOCKER_INFO}")
+  if [[ "${managers}" != '[]' ]]; then describe_quorum Swarm | assess_losses "${down}" "${managers}"; fi
+}
+
+# Prints what pgBackRest says about a repository of an instance on this host, as JSON.
+get_repository_info() {
+  local instance="$1" number="$2"
+  local container
+  container=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  docker_once exec "${container%%$'\n'*}" pgbackrest info --config /opt/pgedge/configs/pgbackrest.backup.conf \
+    --stanza db --repo "${number}" --output json
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now reported=''
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
@@ -1364,6 +2052,9 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
@@ -1391,6 +2082,47 @@ get_latest_container() {
     fi
   done
   die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
 }
 
 require_swarm_manager() {
@@ -1433,20 +2165,47 @@ require_no_autolock() {
 
 require_service_manager() { require_commands 'docker'; }
 
-# Requires the inventory's data directory and API port: on other ports, a healthy cluster looks like a lost one.
+# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
 require_service_as_planned() {
-  local container sources port
-  local fix='correct the inventory, and compile again'
+  local container sources environment config
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then return; fi
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
   if ! has_data_dir_among "${sources}"; then
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
-  port=$(jq -r '.Config.Env[] | capture("^PGEDGE_HTTP__PORT=(?<port>.*)").port' <<<"${container}")
-  if [[ -n "${port}" && "${port}" != "${API_URL##*:}" ]]; then
-    die 78 "${SERVICE} serves its API on port ${port}, not ${API_URL##*:}" "${fix}"
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
   fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local mounts
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}" \
+    | map_container_paths "${mounts}"
 }
 
 has_data_dir_among() {
@@ -1459,17 +2218,298 @@ has_data_dir_among() {
   return 1
 }
 
+require_deployable_stack() {
+  local file="$1"
+  local fix stack service services paths path environment
+  path=$(get_stack_file)
+  fix="save a corrected stack file as ${path}, then run this script again"
+  if is_new_machine_view; then fix="correct ${path}, take a backup, then run this script again"; fi
+  if grep -qE '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"; then
+    die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
+  fi
+  stack=$(read_stack_file "${file}")
+  service=$(get_own_stack_path)
+  services=$(cut -f 1 <<<"${stack}" | sed -n 's,^\(/services/[^/]*\)/.*,\1,p')
+  if [[ -n "${services}" ]] && ! is_listed "${service}" "${services}"; then
+    die 78 "the stack file has no service ${service##*/}" "${fix}"
+  fi
+
+  paths=$(list_stack_files "${stack}")
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
+  done <<<"${paths}"
+  require_valid_stack_syntax "${file}" "${paths}" "${fix}"
+  require_external_objects "${stack}"
+  require_mount_sources "${stack}"
+  environment=$(list_stack_environment "${stack}")
+  require_planned_environment "${environment}" "${fix}"
+  require_stack_image "${stack}"
+}
+
+# Docker can check a stack file since release 23, but only if the files that it names are installed.
+require_valid_stack_syntax() {
+  local file="$1" paths="$2" fix="$3"
+  local deployed path error status=0 unknown_flag=125
+  deployed=$(get_stack_file)
+  while IFS= read -r path; do
+    if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
+  done <<<"${paths}"
+  deployed=$(get_existing_parent "${deployed%/*}")
+  error=$(cd -- "${deployed}" && add_stack_version "${file}" \
+    | docker_once stack config --compose-file - 2>&1 >/dev/null) || status="$?"
+  if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
+}
+
+# They are stored in the Swarm, and are lost with it.
+require_external_objects() {
+  local stack="$1"
+  local objects kind name
+  objects=$(list_external_objects "${stack}")
+  while read -r kind name; do
+    if [[ -z "${kind}" ]]; then continue; fi
+    if is_new_machine_view || ! docker_once "${kind}" inspect "${name}" >/dev/null 2>&1; then
+      die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
+        "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
+    fi
+  done <<<"${objects}"
+}
+
+# Swarm rejects a task whose bind mount has no source.
+require_mount_sources() {
+  local stack="$1"
+  local paths path directories
+  paths=$(list_stack_mounts "${stack}")
+  directories=$(get_recorded '.directories[]')
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
+      continue
+    elif [[ -n "${ARCHIVE_DIR:-}" ]] && grep -qxF -- "${path}" <<<"${directories}"; then
+      continue
+    elif [[ -e "${path}" ]]; then
+      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
+    else
+      require_file "${path}" "${SERVICE}"
+    fi
+  done <<<"${paths}"
+}
+
+require_planned_environment() {
+  local environment="$1" fix="$2"
+  local host_id running changed
+  host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # Swarm fills in templates
+    die 78 "the stack file starts ${HOST} as ${host_id}" "${fix}"
+  fi
+  require_planned_ports 'the stack file' "${environment}" ''
+
+  # A hold sets the etcd mode. Values are not shown, because they may be passwords.
+  running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
+  if [[ -z "${ARCHIVE_DIR:-}" || -z "${running}" ]]; then return; fi
+  if changed=$(grep -vxFf <(printf '%s\n' "${environment}") <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
+    warn "the stack file does not set ${changed} as in the Control Plane that was running"
+  fi
+}
+
+# Prints the tag of an image reference.
+get_image_tag() {
+  local name="${1%@*}"
+  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
+}
+
+# Sets IMAGE_TO_PULL if the image has to come from a registry.
+require_stack_image() {
+  local stack="$1"
+  local service image running tag
+  service=$(get_own_stack_path)
+  image=$(get_stack_values "${stack}" "${service}/image" | tail -n 1)
+  if [[ -z "${image}" ]]; then return; fi
+  running=$(get_recorded .image)
+  if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
+    tag=$(get_image_tag "${image}")
+    require_version_of_backup 'the stack file' "${tag}"
+  fi
+
+  if ! is_new_machine_view && has_image "${image}"; then
+    return
+  elif is_in_registry "${image}"; then
+    IMAGE_TO_PULL="${image}"
+  elif has_image "${image}"; then
+    warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
+  else
+    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
+      "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
+  fi
+}
+
+has_image() {
+  local image="$1"
+  docker_once image inspect "${image}" >/dev/null 2>&1
+}
+
+# The daemon asks, because it has the proxy and the registry settings that a pull would use.
+is_in_registry() {
+  local image="$1"
+  http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
+}
+
+# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
+# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
+read_stack_file() {
+  local file="$1"
+  awk '
+    function get_path(   level, path) {
+      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
+      return path
+    }
+    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
+    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
+    function is_overridden(entry) { return merged[entry] in explicit }
+    function add_alias(anchor,   last, entry, tail, parts) {
+      last = count
+      for (entry = 1; entry <= last; entry++) {
+        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
+        tail = substr(paths[entry], length(anchor) + 1)
+        split(tail, parts, "/")
+        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
+      }
+    }
+    function add_key(key) {
+      while (!flow && depth && columns[depth] >= column) depth--
+      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
+    }
+    function take_scalar(   text) {
+      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
+      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
+      else {
+        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
+        text = take(RSTART > 1 ? RSTART - 1 : 1)
+        sub(/[ \t]+$/, "", text)
+        return text
+      }
+      return substr(text, 2, length(text) - 2)
+    }
+    function interpolate(text,   result, found) {
+      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
+        found = substr(text, RSTART + 1, RLENGTH - 1)
+        result = result substr(text, 1, RSTART - 1)
+        text = substr(text, RSTART + RLENGTH)
+        if (found == "$") result = result found
+        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
+      }
+      return result text
+    }
+
+    { sub(/\r$/, ""); rest = $0 }
+    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
+    {
+      text_column = 0
+      while (match(rest, /[^ \t]/)) {
+        take(RSTART - 1)
+        column = length($0) - length(rest) + 1
+        if (rest ~ /^#/) next
+        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
+        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
+        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
+        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
+        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
+        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
+        else {
+          scalar = take_scalar()
+          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
+        }
+      }
+    }
+    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
+  ' "${file}"
+}
+
+# Prints the values at the paths that match an extended regular expression.
+get_stack_values() {
+  local stack="$1" pattern="$2"
+  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
+}
+
+get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
+
+# Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
+resolve_stack_paths() {
+  local file path
+  file=$(get_stack_file)
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then path="${file%/*}/${path}"; fi
+    realpath --canonicalize-missing --no-symlinks -- "${path}"
+  done
+}
+
+# Prints the files without which "docker stack deploy" fails.
+list_stack_files() {
+  local stack="$1"
+  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
+}
+
+# Prints the paths on the host that this host's service mounts. Other sources are named volumes.
+list_stack_mounts() {
+  local stack="$1"
+  local service
+  service=$(get_own_stack_path)
+  {
+    get_stack_values "${stack}" "${service}/volumes" | sed -n 's/:.*//p'
+    get_stack_values "${stack}" "${service}/volumes/source"
+  } | sed -n '/^[./]/p' | resolve_stack_paths
+}
+
+# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
+list_external_objects() {
+  local stack="$1"
+  awk -F '\t' '
+    { split($1, key, "/"); object = key[2] " " key[3] }
+    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
+    key[2] !~ /^(secrets|configs|networks)$/ { next }
+    key[4] == "external" && $2 != "false" { external[object] = key[3] }
+    key[4] == "name" || key[5] == "name" { names[object] = $2 }
+    END {
+      for (object in external) {
+        name = (object in names) ? names[object] : external[object]
+        if (object in used) print substr(object, 1, index(object, " ") - 2), name
+      }
+    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
+}
+
+# Prints NAME=VALUE for the variables of this host's service. Of two with the same name, the later one counts.
+list_stack_environment() {
+  local stack="$1"
+  local service paths path file
+  service=$(get_own_stack_path)
+  paths=$(get_stack_values "${stack}" "${service}/env_file" | resolve_stack_paths)
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]] && file=$(locate_file "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
+  done <<<"${paths}"
+  awk -F '\t' -v path="${service}/environment" '
+    $1 == path { print $2 }
+    index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
+}
+
 get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
+
+# Prints a stack file with the version line that Docker 20.10 needs.
+add_stack_version() {
+  local file="$1"
+  cat -- "${file}"
+  if ! grep -qE '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
+}
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

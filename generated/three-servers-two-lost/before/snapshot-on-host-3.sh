@@ -15,6 +15,14 @@
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   create_backup:
+#     611   etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)
+#   prune_backups:
+#     814 ! rm /data/pgedge/control-plane/plan-recovery/snapshots/<backup>  (beyond the newest 14, or 10% of the disk)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -31,12 +39,14 @@ readonly ADDRESS='192.168.104.3'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-3'
+readonly API_URL='http://192.168.104.3:3000'
 readonly NEXT='keep a copy of the backup outside this cluster'
 readonly CLUSTER='acme'
 readonly STACK='control-plane'
 readonly STACK_FILE=''
 readonly DEADLINE_ETCD='60'
 readonly DEADLINE_TRANSFER='3600'
+readonly -a API_TLS=()
 readonly -A CLIENT_URL_OF=(
   ['host-1']='https://192.168.104.1:2379'
   ['host-2']='https://192.168.104.2:2379'
@@ -46,23 +56,74 @@ readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE='removing old backups.'
 readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='')
 
-# ---- main: the preflight checks, then the steps. Every change goes through `run`.
+# ---- main: the preflight checks, then the steps.
 
 preflight() {
   require_etcd_tools 'etcdctl' 'etcdutl'
-  require_commands tar
+  require_gnu_tar
   require_own_host
+  lock_backups
   require_live_etcd
   require_room_for_backup
 }
 
 apply() {
+  if is_log_large; then step 'Move the lines of earlier backups from plan-recovery/log to log.1' trim_log; fi
   step "1.1 Save and verify a backup in ${DATA_DIR}/plan-recovery/snapshots" create_backup
   step 'Keep the newest 14 backups, within 10% of their disk' prune_backups 14 10
   require_complete_backup "${MISSING:-}"
 }
 
 # ---- functions
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
 
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
@@ -161,8 +222,13 @@ is_one_of() {
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
+  require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
   fi
@@ -398,6 +464,41 @@ require_etcd_tools() {
   done
 }
 
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+require_gnu_tar() {
+  local version
+  require_commands tar
+  version=$(tar --version 2>&1) || true
+  if [[ "${version}" != *'GNU tar'* ]]; then
+    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
+  fi
+  require_version 1.29 tar --version
+}
+
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
 list_archives() {
@@ -467,7 +568,27 @@ require_backup_space() {
 
 # What an interrupted backup has left may be all that fills the disk, so create_backup checks after removing it.
 require_room_for_backup() {
+  require_backup_disk
   if [[ ! -d plan-recovery/snapshots/.partial ]]; then require_backup_space; fi
+}
+
+require_backup_disk() {
+  require_responding "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
+}
+
+# Keeps other backups and rehearsals out. On a host's very first backup, there is nothing to lock yet.
+lock_backups() {
+  if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi
+  exec {BACKUP_LOCK_FD}<plan-recovery
+  if ! flock --nonblock "${BACKUP_LOCK_FD}"; then
+    die 75 'another backup or rehearsal is running on this machine' 'wait for it, then run this script again'
+  fi
+}
+
+# A share or a transfer can hang at any moment, and must not keep a recovery waiting.
+admit_recovery() {
+  lock_backups
+  flock --unlock "${LOCK_FD}"
 }
 
 remove_partial_backup() {
@@ -477,7 +598,8 @@ remove_partial_backup() {
 # Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
 # does not: an incomplete backup is better than none.
 create_backup() {
-  local trailer_check flushing
+  local trailer_check
+  admit_recovery
   STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
   EXIT_HOOKS+=(remove_partial_backup)
   remove_partial_backup
@@ -486,18 +608,16 @@ create_backup() {
   collect_configuration "${SCRATCH}/contents" "$@"
 
   # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
+  # Change: etcdctl snapshot save <file> (for a new archive in plan-recovery/snapshots)
   run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
     --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
   has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
   trailer_check="$!"
   write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
-  run_tar --create "${SCRATCH}/contents"
-  sync -- "${STAGING_DIR}/archive.tar" &
-  flushing="$!"
-  run_tar --compare "${SCRATCH}/contents" || reject_new_backup 'the archive differs from the files that were put in it'
   wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
-  run rm -- "${STAGING_DIR}/snapshot.db"
-  wait "${flushing}" || reject_new_backup 'it could not be flushed to disk'
+  pack_archive "${SCRATCH}/contents"
+  run rm -f -- "${STAGING_DIR}/snapshot.db"
+  run sync -- "${STAGING_DIR}/archive.tar" || reject_new_backup 'it could not be flushed to disk'
 
   BACKUP_FILE=$(get_next_archive_path)
   run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
@@ -525,11 +645,23 @@ collect_configuration() {
   run cp -RLp -- certificates generated.config.json "${directory}/"
   collect_files "${directory}" "${@:2}"
   collect_service_files "${directory}"
+  describe_control_plane >"${directory}/running.json"
   size=$(du -sk -- "${directory}" | cut -f 1)
   if ((size > 8192)); then # see read_archive_head
     die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
       'remove the large files from before.files or certificates/'
   fi
+}
+
+# Prints what is really running, which the inventory and the stack file only claim to describe.
+describe_control_plane() {
+  local version tls_files service etcd_version
+  version=$(get_api_version "${API_URL}")
+  tls_files=$(list_tls_files 2>/dev/null) || tls_files=''
+  service=$(describe_service)
+  etcd_version=$(get_tool_version etcdutl version)
+  jq --arg version "${version}" --arg tls_files "${tls_files}" --arg etcd "${etcd_version}" \
+    '{$version, tlsFiles: ($tls_files / "\n")} + . | .tools += {$etcd}' <<<"${service}"
 }
 
 collect_files() {
@@ -538,6 +670,7 @@ collect_files() {
   for path in "${@:2}"; do
     if [[ "${path}" == /* && -f "${path}" ]]; then
       target=$(realpath --no-symlinks -- "${path}")
+      if [[ -e "${directory}/files${target}" ]]; then continue; fi
       run install -D -m 600 -- "${path}" "${directory}/files${target}"
     elif [[ -n "${path}" ]]; then
       note_missing "${path}"
@@ -577,19 +710,6 @@ write_manifest() {
     '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
       + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
     <<<"${checksums}" >"${directory}/manifest.json"
-  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
-}
-
-# Creates the staged archive from a directory and the staged snapshot, or compares it with them.
-run_tar() {
-  local operation="$1" directory="$2"
-  local listing
-  local -a names
-  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
-  mapfile -t names <<<"${listing}"
-  # The ustar format cannot hold a file of 8 GiB.
-  run tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${STAGING_DIR}/archive.tar" \
-    -C "${directory}" manifest.json manifest.sha256 "${names[@]}" -C "${STAGING_DIR}" snapshot.db
 }
 
 get_next_archive_path() {
@@ -617,6 +737,64 @@ require_complete_backup() {
   fi
 }
 
+pack_archive() {
+  local directory="$1"
+  local archive="${STAGING_DIR}/archive.tar"
+  local -a copied=()
+  if ! pack_in_place "${directory}"; then
+    copied=(snapshot.db)
+    run call_tar --create "${archive}" "${directory}" "${copied[@]}"
+  fi
+  if ! run call_tar --compare "${archive}" "${directory}" "${copied[@]}"; then
+    reject_new_backup 'the archive differs from the files that were put in it'
+  fi
+}
+
+# Calls tar on an archive with the manifest in a directory, the files that it lists, and the named staged files.
+call_tar() {
+  local operation="$1" archive="$2" directory="$3"
+  local listing
+  local -a names
+  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
+  mapfile -t names <<<"${listing}"
+  if (($# > 3)); then names+=(-C "${STAGING_DIR}" "${@:4}"); fi
+  # The ustar format cannot hold a file of 8 GiB.
+  tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${archive}" \
+    -C "${directory}" manifest.json manifest.sha256 "${names[@]}"
+}
+
+# Writes all of the archive that precedes the snapshot's data to a file.
+write_archive_head() {
+  local directory="$1" target="$2"
+  local block
+  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
+  # Both calls of tar fail, because the archive is cut off.
+  call_tar --create - "${directory}" snapshot.db | head -c 9M >"${target}" || true
+  block=$(tar --list --block-number --file "${target}" | sed -n 's/^block \([0-9]*\): snapshot\.db$/\1/p') || true
+  [[ -n "${block}" ]] && truncate --size "$(((block + 1) * 512))" -- "${target}"
+} 2>/dev/null
+
+# ext4 and XFS can insert whole blocks at the start of a file, which turns the snapshot into the archive without
+# writing it a second time. Elsewhere this fails, and leaves the snapshot as it is.
+pack_in_place() {
+  local directory="$1"
+  local head="${SCRATCH}/head.tar" snapshot="${STAGING_DIR}/snapshot.db" block=4096 record=81920 length size
+  write_archive_head "${directory}" "${head}" || return
+  length=$(stat -c %s -- "${head}")
+  printf '%*s' "$(((block - length % block) % block))" '' >>"${directory}/manifest.json" # JSON ignores white space
+  write_archive_head "${directory}" "${head}" || return
+  length=$(stat -c %s -- "${head}")
+  run fallocate --insert-range --offset 0 --length "${length}" -- "${snapshot}" || return
+
+  # A tar file ends with at least two blocks of zeros, and on a record boundary.
+  size=$(stat -c %s -- "${snapshot}")
+  if ! run dd "if=${head}" "of=${snapshot}" bs=1M conv=notrunc \
+    || ! run truncate --size "$((((size + 1536) / record + 1) * record))" -- "${snapshot}" \
+    || ! run mv -T -- "${snapshot}" "${STAGING_DIR}/archive.tar"; then
+    reject_new_backup "it could not be written: $(<"${SCRATCH}/output")"
+  fi
+}
+
 # Removes the oldest backups beyond a number, or beyond a percentage of their disk. The newest one and the newest
 # complete one always stay, and so does every file that these scripts did not name.
 prune_backups() {
@@ -633,9 +811,24 @@ prune_backups() {
     size=$(du -k -- "${file}" | cut -f 1)
     count=$((count + 1)) used=$((used + size))
     if is_one_of "${file}" "${BACKUP_FILE}" "${newest_complete}"; then continue; fi
+    # Irreversible: rm ${DATA_DIR}/plan-recovery/snapshots/<backup> (beyond the newest ${keep}, or ${share}% of the disk)
     if ((count > keep || used * 100 > disk_size * share)); then run rm -- "${file}"; fi
   done <<<"${files}"
   run rm -f -- "${directory}"2???????T??????Z.db.part # an earlier release was interrupted
+}
+
+is_log_large() {
+  local size
+  size=$(stat -c %s -- plan-recovery/log 2>/dev/null) && ((size > 4 * 1024 * 1024))
+}
+
+# Hourly backups add 30 MB a year. The lines of recoveries all stay in the log, and log.1 keeps what it held before.
+trim_log() {
+  local lines
+  lines=$(wc -l <"${LOG_FILE}")
+  run cp -- "${LOG_FILE}" "${LOG_FILE}.1"
+  awk -v recent="$((lines - 1000))" 'NR > recent || $3 !~ /^(snapshot|rehearse)-on-/' "${LOG_FILE}.1" \
+    | run write_file "${LOG_FILE}"
 }
 
 get_newest_complete_archive() {
@@ -647,6 +840,26 @@ get_newest_complete_archive() {
       return
     fi
   done <<<"${files}" 2>/dev/null
+}
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+require_responding() {
+  local path="$1" fix="$2"
+  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
+}
+
+# Prints the version of the Control Plane at an API URL, or "unknown".
+get_api_version() {
+  local url="$1"
+  api_request 5 -f "${url}/v1/version" | jq -ner 'input.version | strings' 2>/dev/null || echo unknown
 }
 
 # Converts the output of "docker service inspect" to a stack file. It fails for services that use secrets or configs,
@@ -698,19 +911,60 @@ map_container_paths() {
     | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
 }
 
-# Prints the files on this host that the Control Plane's container needs in order to start.
-list_service_files() {
-  local id container mounts config
+# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
+inspect_own_container() {
+  local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  container=$(docker_once inspect "${id}") || return
-  mounts=$(jq -c '.[0].Mounts // []' <<<"${container}")
-  config=$(jq -r '.[0].Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' \
-    <<<"${container}" | map_container_paths "${mounts}")
-  printf '%s\n' "${config}"
+  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
+}
+
+# Prints where the API's TLS files are on this host.
+list_tls_files() {
+  local container mounts config
+  container=$(inspect_own_container) || return
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  config=$(get_config_path "${container}")
   {
-    jq -r '.[0].Config.Env[]?' <<<"${container}" | filter_tls_variables
+    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
     if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
   } | map_container_paths "${mounts}"
+}
+
+# Prints the paths on this host that the container mounts, or that its variables name.
+list_container_paths() {
+  local container="$1"
+  local mounts
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  jq -r '.[] | select(.Type != "volume").Source' <<<"${mounts}"
+  jq -r '.Config.Env[]? | capture("^[^=]+=(?<path>/.*)").path' <<<"${container}" | map_container_paths "${mounts}"
+}
+
+# Prints the files on this host that the Control Plane's container needs in order to start. A large file is a program
+# rather than configuration.
+list_service_files() {
+  local container paths path
+  container=$(inspect_own_container) || return
+  get_config_path "${container}"
+  paths=$(list_container_paths "${container}")
+  while IFS= read -r path; do
+    if is_responding "${path}"; then find -L "${path}" -maxdepth 0 -type f -size -1025k || true; fi
+  done <<<"${paths}"
+  list_tls_files
+}
+
+# Prints the image, the variables and the mounted directories of the Control Plane's container, as JSON.
+describe_service() {
+  local container paths path docker_version
+  local -a directories=()
+  container=$(inspect_own_container 2>/dev/null) || container='{}'
+  docker_version=$(docker_once info --format '{{json .}}' 2>/dev/null | jq -r '.ServerVersion // ""') || true
+  paths=$(jq -r '.Mounts[]? | select(.Type != "volume" and .Destination != "/plan-recovery").Source' <<<"${container}")
+  while IFS= read -r path; do
+    if ! is_responding "${path}" || [[ -d "${path}" ]]; then directories+=("${path}"); fi
+  done <<<"${paths}"
+  jq --arg docker "${docker_version}" \
+    '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}}' \
+    --args "${directories[@]}" <<<"${container}"
 }
 
 collect_service_files() {
@@ -723,6 +977,21 @@ collect_service_files() {
   mapfile -t paths <<<"${listing}"
   collect_files "${directory}" "${paths[@]}"
   collect_stack_file "${directory}/stack.yaml"
+  if [[ -s "${directory}/stack.yaml" ]]; then collect_stack_dependencies "${directory}"; fi
+}
+
+collect_stack_dependencies() {
+  local directory="$1"
+  local stack listing
+  local -a paths
+  stack=$(read_stack_file "${directory}/stack.yaml")
+  listing=$(list_stack_files "${stack}")
+  mapfile -t paths <<<"${listing}"
+  collect_files "${directory}" "${paths[@]}"
+  listing=$(list_external_objects "${stack}" | paste -sd ,)
+  if [[ -n "${listing}" ]]; then
+    note_missing "${listing//,/, } (external, so stored only in the Swarm: define it in the stack file)"
+  fi
 }
 
 # Takes the inventory's stack file, or else exports the running services. A worker can only use a file.
@@ -749,17 +1018,139 @@ docker_once() { with_timeout 30 'docker' "$@"; }
 
 require_service_manager() { require_commands 'docker'; }
 
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local mounts
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}" \
+    | map_container_paths "${mounts}"
+}
+
+# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
+# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
+read_stack_file() {
+  local file="$1"
+  awk '
+    function get_path(   level, path) {
+      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
+      return path
+    }
+    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
+    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
+    function is_overridden(entry) { return merged[entry] in explicit }
+    function add_alias(anchor,   last, entry, tail, parts) {
+      last = count
+      for (entry = 1; entry <= last; entry++) {
+        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
+        tail = substr(paths[entry], length(anchor) + 1)
+        split(tail, parts, "/")
+        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
+      }
+    }
+    function add_key(key) {
+      while (!flow && depth && columns[depth] >= column) depth--
+      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
+    }
+    function take_scalar(   text) {
+      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
+      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
+      else {
+        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
+        text = take(RSTART > 1 ? RSTART - 1 : 1)
+        sub(/[ \t]+$/, "", text)
+        return text
+      }
+      return substr(text, 2, length(text) - 2)
+    }
+    function interpolate(text,   result, found) {
+      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
+        found = substr(text, RSTART + 1, RLENGTH - 1)
+        result = result substr(text, 1, RSTART - 1)
+        text = substr(text, RSTART + RLENGTH)
+        if (found == "$") result = result found
+        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
+      }
+      return result text
+    }
+
+    { sub(/\r$/, ""); rest = $0 }
+    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
+    {
+      text_column = 0
+      while (match(rest, /[^ \t]/)) {
+        take(RSTART - 1)
+        column = length($0) - length(rest) + 1
+        if (rest ~ /^#/) next
+        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
+        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
+        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
+        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
+        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
+        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
+        else {
+          scalar = take_scalar()
+          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
+        }
+      }
+    }
+    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
+  ' "${file}"
+}
+
+# Prints the values at the paths that match an extended regular expression.
+get_stack_values() {
+  local stack="$1" pattern="$2"
+  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
+}
+
+# Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
+resolve_stack_paths() {
+  local file path
+  file=$(get_stack_file)
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then path="${file%/*}/${path}"; fi
+    realpath --canonicalize-missing --no-symlinks -- "${path}"
+  done
+}
+
+# Prints the files without which "docker stack deploy" fails.
+list_stack_files() {
+  local stack="$1"
+  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
+}
+
+# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
+list_external_objects() {
+  local stack="$1"
+  awk -F '\t' '
+    { split($1, key, "/"); object = key[2] " " key[3] }
+    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
+    key[2] !~ /^(secrets|configs|networks)$/ { next }
+    key[4] == "external" && $2 != "false" { external[object] = key[3] }
+    key[4] == "name" || key[5] == "name" { names[object] = $2 }
+    END {
+      for (object in external) {
+        name = (object in names) ? names[object] : external[object]
+        if (object in used) print substr(object, 1, index(object, " ") - 2), name
+      }
+    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
+}
+
 get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

@@ -9,9 +9,11 @@
 # Exit status (with --metrics, 0 whenever metrics were printed):
 #   0 OK
 #   1 WARNING   one more failure would lose quorum; etcd uses 80% of its quota, or has a member that this bundle does
-#               not know; a certificate expires within 30 days; no backup for 48 hours; no successful
-#               rehearsal for 14 days; the stack file pins a node that no longer exists
-#   2 CRITICAL  etcd has no leader or has raised an alarm; a certificate expires within 7 days
+#               not know; a certificate expires within 30 days; no backup or off-host copy for 48 hours; no successful
+#               rehearsal for 14 days; a database has one copy and no repository, or no recent backup in its repository;
+#               the stack file pins a node that no longer exists
+#   2 CRITICAL  etcd has no leader or has raised an alarm; a recovery keeps a database node read-only;
+#               a certificate expires within 7 days
 #   3 UNKNOWN   a check was inconclusive
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -49,9 +51,12 @@ main() {
   check_quorum
   check_membership
   check_storage
+  check_holds
   check_etcd_certificates
   check_backup
+  check_off_host_copy
   check_rehearsal
+  check_exposure
   check_node_pins 'plan-recovery/stack.yaml'
   if [[ "$*" == '--metrics' ]]; then
     print_metrics
@@ -238,6 +243,38 @@ check_storage() {
   fi
 }
 
+check_exposure() {
+  local kind name read_only last_copy off_host age
+  if [[ ! -r plan-recovery/exposure ]]; then return 0; fi # check_rehearsal reports it
+  while read -r kind name read_only last_copy off_host age; do
+    if [[ "${kind}" == 'database' ]]; then
+      check_database_exposure "${name}" "${read_only}" "${last_copy}" "${off_host}" "${age}"
+    else
+      add_metric losses_to_lose_quorum "${read_only}" 'Fewest hosts whose loss ends the quorum.' "quorum=\"${name,,}\""
+    fi
+  done <plan-recovery/exposure
+}
+
+check_database_exposure() {
+  local database="$1" read_only="$2" last_copy="$3" off_host="$4" age="$5"
+  local label="database=\"${database}\"" help='Whether a repository is off the hosts of the database.'
+  add_metric database_losses_to_read_only "${read_only}" 'Fewest hosts whose loss stops all writes.' "${label}"
+  add_metric database_losses_to_last_copy "${last_copy}" 'Fewest hosts whose loss takes every instance.' "${label}"
+  if [[ "${off_host}" == 'no' ]]; then
+    add_metric database_off_host_repository 0 "${help}" "${label}"
+    if ((last_copy <= 1)); then add_result "${WARNING}" "database ${database} has one copy and no off-host repository"; fi
+    return
+  elif [[ "${off_host}" == 'yes' ]]; then
+    add_metric database_off_host_repository 1 "${help}" "${label}"
+  fi
+  if [[ "${age}" =~ ^[0-9]+$ ]]; then
+    add_metric database_backup_age_seconds "${age}" 'Age of the newest backup, at the last rehearsal.' "${label}"
+  fi
+  if [[ "${off_host}" == 'yes' ]] && { [[ ! "${age}" =~ ^[0-9]+$ ]] || ((age > 8 * DAY)); }; then
+    add_result "${WARNING}" "the last rehearsal found no backup of database ${database} from the 8 days before it"
+  fi
+}
+
 # Sets HOST from the etcd user in the data directory, and changes to that directory.
 enter_own_data_dir() {
   local row host data_dir config
@@ -327,14 +364,15 @@ check_age() {
 }
 
 check_backup() {
-  local file candidate timestamp='' completeness
-  if file=$(get_status_field backup file); then
+  local file candidate timestamp='' completeness='no' problem='the last backup is incomplete: see plan-recovery/log'
+  if ! is_responding plan-recovery/snapshots; then
+    add_result "${UNKNOWN}" "the file system of ${PWD}/plan-recovery/snapshots does not respond"
+    return
+  elif file=$(get_status_field backup file); then
     if [[ -f "${file}" ]]; then
       timestamp=$(get_status_field backup time)
     fi
     completeness=$(get_status_field backup complete)
-    add_flag backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
-      'the last backup is incomplete: see plan-recovery/log'
   else
     # Earlier releases saved bare snapshots and no status file.
     for candidate in plan-recovery/snapshots/*.db; do
@@ -343,8 +381,42 @@ check_backup() {
       fi
     done
     timestamp=$(stat -c %Y -- "${file}" 2>/dev/null)
+    problem="a bare etcd snapshot cannot restore a new machine: run install-timer-on-${HOST}.sh"
+  fi
+  if [[ -n "${file}" ]]; then
+    add_flag backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
+      "${problem}"
   fi
   check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
+}
+
+# Without a target in the inventory, other backup software can write the status file.
+check_off_host_copy() {
+  local timestamp
+  if timestamp=$(get_status_field off-host-copy time); then
+    check_age 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
+  else
+    add_result "${WARNING}" 'no off-host copy found, so losing every server loses everything'
+  fi
+}
+
+# Prints DATABASE:NODE for each promotion hold that a recovery on this host has not released.
+list_hold_files() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" && "${file}" != *.new ]]; then printf '%s\n' "${file##*/}"; fi
+  done
+}
+
+check_holds() {
+  local listing
+  local -a holds
+  listing=$(list_hold_files)
+  mapfile -t holds < <(printf '%s' "${listing}")
+  add_metric promotion_holds "${#holds[@]}" 'Number of database nodes that a recovery on this host keeps read-only.'
+  if ((${#holds[@]} > 0)); then
+    add_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run bash recover.sh on ${HOST}"
+  fi
 }
 
 check_rehearsal() {
@@ -397,11 +469,15 @@ add_result() {
   MESSAGES[status]+="${message}; "
 }
 
-# A value that could not be determined is never added, so it cannot be mistaken for 0.
+# A value that could not be determined is never added, so it cannot be mistaken for 0. Samples are collected by
+# metric, because Prometheus requires those of one metric to stand together.
 add_metric() {
-  local name="plan_$1" value="$2" help="$3"
-  printf -v METRICS '%s# HELP %s %s\n# TYPE %s gauge\n%s{cluster="%s",host="%s"} %s\n' \
-    "${METRICS}" "${name}" "${help}" "${name}" "${name}" "${CLUSTER}" "${HOST}" "${value}"
+  local name="plan_$1" value="$2" help="$3" labels="${4:-}"
+  if [[ -z "${SAMPLES_OF["${name}"]:-}" ]]; then
+    METRIC_NAMES+=("${name}")
+    SAMPLES_OF["${name}"]="# HELP ${name} ${help}"$'\n'"# TYPE ${name} gauge"
+  fi
+  SAMPLES_OF["${name}"]+=$'\n'"${name}{cluster=\"${CLUSTER}\",host=\"${HOST}\"${labels:+,${labels}}} ${value}"
 }
 
 # Adds a metric that is 1 if a value is the expected one, and otherwise 0 with a warning.
@@ -416,9 +492,10 @@ add_flag() {
 }
 
 print_metrics() {
+  local name
   add_metric watch_timestamp_seconds "${NOW}" 'When watch.sh last ran.'
   add_metric watch_success "$((${#MESSAGES[UNKNOWN]} == 0))" 'Whether every check was conclusive.'
-  printf '%s' "${METRICS}"
+  for name in "${METRIC_NAMES[@]}"; do printf '%s\n' "${SAMPLES_OF["${name}"]}"; done
 }
 
 # Prints the results, worst first, and exits with the worst status.
@@ -445,10 +522,19 @@ format_count() {
   fi
 }
 
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
 # Without errexit, so that one failed check does not hide the others.
 set -uo pipefail
 printf -v NOW '%(%s)T' -1
-HOST='' METRICS='' PERFORMANCE_DATA='' HEALTHY_URL=''
-declare -a MESSAGES=('' '' '' '') VOTERS=() UNKNOWN_MEMBERS=()
-declare -A HEALTH=()
+HOST='' PERFORMANCE_DATA='' HEALTHY_URL=''
+declare -a MESSAGES=('' '' '' '') METRIC_NAMES=() VOTERS=() UNKNOWN_MEMBERS=()
+declare -A SAMPLES_OF=() HEALTH=()
 main "$@"

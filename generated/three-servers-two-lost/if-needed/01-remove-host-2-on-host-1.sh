@@ -13,15 +13,56 @@
 # Options:
 #   --apply   make the changes
 #   --also HOST,HOST   other hosts that are permanently lost
+#   --retire HOST,HOST   no machine will replace these hosts
+#   --reattach HOST,HOST   only the etcd data of these servers is bad: drop their membership, and keep their databases
+#   --quorum-intact   the cluster has kept its quorum, so phases 1 to 4 have not run
 #   --accept-divergence DB,DB   continue although the surviving nodes of these databases may hold different rows
+#   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
-#   --release DB,DB   update these databases although an operation is stuck or a node has no primary
+#   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
 #   --connect-as USER   the database user for supporting services that have none
+#   --parallel N   update this many databases at a time, instead of 4
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   preflight:
+#    1942   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1944   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#   announce:  [rarely, if the cluster has kept its quorum]
+#     435   etcdctl put plan-recovery ...
+#   drop_membership:  [rarely, if --reattach is given]
+#    2089   docker service update --replicas 0 ... control-plane_host-2
+#    1706 ! etcdctl member remove <the member of host-2>
+#   delete_database:  [rarely, if a database has no node left, and an option names it]
+#    1746   etcdctl put plan-recovery/restore/$database
+#    1029   etcdctl put plan-recovery/removed/$database
+#    1664 ! etcdctl user delete instance-<instance>
+#    1901 ! docker service rm <service>  (each one of $database)
+#    1263 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
+#    1243 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#   remove_database_hosts:
+#    1942   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1944   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1643 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
+#    1875 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    1884   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    1029   etcdctl put plan-recovery/removed/$database
+#   revoke_removed_logins:
+#    1664 ! etcdctl user delete instance-<instance>
+#   retire_service:
+#    2089   docker service update --replicas 0 ... control-plane_host-2
+#   remove_host_entry:
+#    1688   etcdctl del plan-recovery/retired/host-2
+#    1690 ! DELETE http://192.168.104.1:3000/v1/hosts/host-2
+#    1706 ! etcdctl member remove <the member of host-2>
+#   record_retirement:  [rarely, if --retire is given]
+#    1722   etcdctl put plan-recovery/retired/host-2
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -37,27 +78,46 @@ readonly HOST='host-1'
 readonly ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
+readonly API_URL='http://192.168.104.1:3000'
+readonly PEER_URL='https://192.168.104.1:2380'
+readonly -a OTHER_SERVERS=('host-2' 'host-3')
+readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
 readonly NEXT='07-verify-on-host-1.sh, here on host-1; if host-2 comes back, first if-needed/03-join-on-host-2.sh, on host-2 (192.168.104.2)'
 readonly REJOIN_ADVICE='restore the credentials of host-1 from a backup archive'
+readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
 readonly RECOVERY_API='http://192.168.104.1:3000'
 readonly RECOVERY_ETCD='https://192.168.104.1:2379'
+readonly STACK='control-plane'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
 readonly DEADLINE_API='180'
 readonly DEADLINE_FRESH='90'
 readonly DEADLINE_TASK='600'
 readonly -a API_TLS=()
+readonly -a HOSTS=('host-1' 'host-2' 'host-3')
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 readonly -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
   ['host-3']='http://192.168.104.3:3000'
 )
+readonly -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
+)
 readonly -A PEER_URL_OF=(
   ['host-1']='https://192.168.104.1:2380'
   ['host-2']='https://192.168.104.2:2380'
   ['host-3']='https://192.168.104.3:2380'
+)
+readonly -A SERVICE_OF=(
+  ['host-1']='control-plane_host-1'
+  ['host-2']='control-plane_host-2'
+  ['host-3']='control-plane_host-3'
 )
 readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE='the database nodes on host-2 are dropped, along with any rows they had not yet replicated.'
@@ -66,35 +126,72 @@ readonly -A OPTION_SYNTAX=(
   ['--incident']='N'
   ['--verbose']=''
   ['--also']='HOST,HOST'
+  ['--retire']='HOST,HOST'
+  ['--reattach']='HOST,HOST'
+  ['--quorum-intact']=''
   ['--accept-divergence']='DB,DB'
+  ['--restore-database']='DB,DB'
   ['--delete-database']='DB,DB'
   ['--release']='DB,DB'
   ['--connect-as']='USER'
+  ['--parallel']='N'
 )
 
-# ---- main: the preflight checks, then the steps. Every change goes through `run`.
+# ---- main: the preflight checks, then the steps.
 
 preflight() {
   require_own_host
-  require_restored_cluster
-  require_host_down 'host-2' '192.168.104.2' 3000 2379 2380
-  exit_if_removed 'host-2'
+  if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then require_cluster_with_quorum; else require_restored_cluster; fi
+  load_host_entries
+  require_hosts_down 'host-2'
+  if is_reattaching; then return; fi
+  if ! is_retirement_pending 'host-2'; then exit_if_removed 'host-2'; fi
   load_databases
-  plan_removals "host-2,${OPTIONS[--also]:-}"
+  LOST_HOSTS=$(select_lost_hosts "host-2,${OPTIONS[--also]:-}")
+  require_other_hosts_down 'host-2' "${LOST_HOSTS}"
+  require_removable_host "${LOST_HOSTS}"
+  plan_removals "${LOST_HOSTS}"
 }
 
 apply() {
   local database title
+  # Rarely: the cluster has kept its quorum
+  if [[ -v IS_UNANNOUNCED ]]; then step '5.1 Announce the replacement to the other hosts' announce; fi
+  # Rarely: --reattach is given
+  if is_reattaching; then
+    step '5.2 Remove host-2 from the etcd member list, and keep its host entry and databases' drop_membership
+    return
+  fi
   step "5.1 Save the database specs, without secrets, in ${RUN_DIR}/specs" save_database_specs
+  # Rarely: a database has no node left, and an option names it
   for database in "${DELETIONS[@]}"; do
-    step "5.2 Delete database ${database}, which has no node left" delete_database "${database}"
+    title=$(describe_deletion "${database}")
+    step "5.2 ${title}" start_job delete_database "${database}"
   done
   for database in "${REMOVALS[@]}"; do
     title=$(describe_removal "${database}")
-    step "5.2 ${title}" remove_database_hosts "${database}"
+    step "5.2 ${title}" start_job remove_database_hosts "${database}"
   done
+  if ((${#REMOVALS[@]} + ${#DELETIONS[@]} > 0)); then step '5.2 Wait for the databases' wait_for_jobs; fi
+  step '5.2 Revoke the etcd logins of the removed instances' revoke_removed_logins "${LOST_HOSTS}"
   step '5.2 Keep the service of host-2 stopped until it joins again' retire_service 'control-plane_host-2'
   step '5.2 Remove host-2 from the host list and the etcd member list' remove_host_entry 'host-2'
+  # Rarely: --retire is given
+  if is_listed 'host-2' "${OPTIONS[--retire]:-}"; then
+    step '5.2 Record that host-2 will not be replaced' record_retirement 'host-2'
+  fi
+}
+
+is_reattaching() { is_listed 'host-2' "${OPTIONS[--reattach]:-}"; }
+
+announce() {
+  announce_replacement
+  record_pins
+}
+
+drop_membership() {
+  retire_service 'control-plane_host-2'
+  remove_etcd_member 'host-2'
 }
 
 # ---- functions
@@ -121,6 +218,73 @@ probe_api() {
     409) echo uninitialized ;;
     *) echo unknown ;;
   esac
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_get /v1/hosts | jq -nce 'input.hosts | arrays' 2>/dev/null; }
+
+# Sets HOST_ENTRIES, for is_registered and get_host_field.
+load_host_entries() {
+  if ! HOST_ENTRIES=$(get_host_entries); then
+    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
 }
 
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
@@ -190,7 +354,9 @@ get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 # Prints the lines of get_members that belong to a server.
 get_members_of() {
   local host="$1"
-  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+  local url
+  url=$(get_current_url "${host}" "${PEER_URL_OF["${host}"]}")
+  get_members | awk -v name="${host}" -v url="${url}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
@@ -209,7 +375,7 @@ get_key_root() {
 get_stored_value() {
   local key="$1"
   local root
-  root=$(get_key_root) || return
+  root="${KEY_ROOT-$(get_key_root)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
@@ -217,6 +383,57 @@ get_stored_value() {
 is_login_denied() {
   local error="$1"
   [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Like require_restored_cluster, but also accepts a cluster that this plan has not restored, and sets IS_UNANNOUNCED.
+require_cluster_with_quorum() {
+  local published
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  published=$(get_published_recovery_id) \
+    || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again in a minute'
+  if [[ "${published}" == "${PLAN}"-* ]]; then
+    require_restored_cluster
+    return
+  fi
+  select_latest_run
+  require_no_partial_rollback
+  if [[ -d "${RUN_DIR}" ]]; then select_next_run; fi
+  require_no_unfinished_recovery
+  require_undivided_cluster "${published}"
+  IS_UNANNOUNCED='yes'
+}
+
+# Another bundle's recovery may be under way, with this host in the restored cluster or still in the old one.
+require_undivided_cluster() {
+  local published="$1"
+  local voters host other
+  load_host_entries
+  voters=$(get_voters)
+  survey_servers "${OTHER_SERVERS[@]}"
+  for host in "${OTHER_SERVERS[@]}"; do
+    if is_registered "${host}" && ! is_listed "${host}" "${voters}"; then
+      die 78 "${host} is not a voting member, so a recovery may be unfinished" \
+        'finish it with the recover.sh at the top of the bundle that began it'
+    fi
+    if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
+    other=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id) \
+      || die 75 "could not tell whether ${host} serves the same cluster" 'run this script again in a minute'
+    if [[ "${other}" != "${published}" ]]; then
+      die 78 "split brain: ${host} and ${HOST} serve different clusters" \
+        'run bash recover.sh, without options, on the servers that have not rejoined since the recovery'
+    fi
+  done
+}
+
+announce_replacement() {
+  local suffix
+  suffix=$(openssl rand -hex 6)
+  run mkdir -p -- "${RUN_DIR}"
+  set_marker superseded # There is nothing to roll back, and a later quorum loss begins a recovery of its own.
+  set_marker quorum-intact
+  record_database_state
+  # Change: etcdctl put plan-recovery ...
+  run etcdctl_timed put plan-recovery "${RUN_DIR##*/}.${suffix}"
 }
 
 # Succeeds if the first argument equals one of the others.
@@ -240,8 +457,13 @@ is_listed() {
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
+  require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
   fi
@@ -258,6 +480,107 @@ require_machine_id() {
     die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+probe_server() {
+  local host="$1"
+  local address api_url client_url peer_url listening
+  for address in ${ADDRESSES_OF["${host}"]}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
+    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='unknown' voters revision
+  has_leader=$(probe_leader "${client_url}")
+  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local answers answer host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if (($# == 0)); then return; fi
+  answers=$(
+    for host in "$@"; do
+      {
+        answer=$(probe_server "${host}") || answer='unknown'
+        echo "${host} ${answer}"
+      } &
+    done
+    wait
+  )
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
 }
 
 # Prints the IP addresses of a host name or address.
@@ -277,6 +600,13 @@ has_address() {
     if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
+}
+
+# Prints a URL with another address in it.
+get_url_at() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
 # Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
@@ -302,6 +632,38 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
+get_new_address() {
+  local host="$1"
+  local former="${ADDRESSES_OF["${host}"]:-}" current address
+  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
+    echo "${OPTIONS[--address]}"
+    return
+  fi
+  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
+    return 0
+  fi
+  current=$(get_host_field "${host}" '.peer_addresses[]?')
+  for address in ${current}; do
+    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+  done
+  echo "${current%%$'\n'*}"
+}
+
+# Prints one of a host's URLs from the inventory, at the address that the host has now.
+get_current_url() {
+  local host="$1" url="$2"
+  local address
+  address=$(get_new_address "${host}")
+  if [[ -n "${address}" ]]; then get_url_at "${url}" "${address}"; else echo "${url}"; fi
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -382,9 +744,73 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+set_marker() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run sync -- "${RUN_DIR}"
+}
+
 exit_already_done() {
   info "Already done. Next: ${NEXT}"
   exit 0
+}
+
+# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+select_latest_run() {
+  local directory latest=1
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
+
+require_no_partial_rollback() {
+  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
+    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
+  fi
+}
+
+# What another recovery has set aside here may be the only complete data.
+require_no_unfinished_recovery() {
+  local directory host command='bash recover.sh'
+  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
+    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
+    host=$(get_host_of_recovery "${directory##*/}")
+    if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
+    die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
+      "finish it with its own bundle (${command}), or roll it back with that bundle's ${UNDO_SCRIPT}"
+  done
+}
+
+# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
+get_host_of_recovery() {
+  local without_cluster="${1#"${CLUSTER}-"}"
+  printf '%s\n' "${without_cluster%-*-*}"
+}
+
+# This also reads the directories that earlier releases left.
+is_unfinished_run() {
+  local directory="$1"
+  if [[ ! -e "${directory}/before/etcd" || "${directory}" == *.undone* ]]; then return 1; fi
+  if [[ -e "${directory}/started" || -e "${directory}/superseded" ]]; then return 1; fi
+  if [[ ! -e "${directory}/cleared" ]]; then return 0; fi
+  if compgen -G "${directory}/*.done" >/dev/null; then return 1; fi
+  [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
 }
 
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
@@ -464,9 +890,12 @@ poll_until() {
 # Like poll_until, but exits when the time is up.
 wait_for() {
   local limit="$1" subject="$2"
-  if ! poll_until "$@"; then
-    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
-  fi
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
@@ -513,6 +942,31 @@ require_commands() {
   done
 }
 
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
   api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
@@ -545,10 +999,19 @@ list_lost_instances() {
     done
 }
 
+# Prints a database's tasks as a JSON array, oldest first, or fails.
+get_database_tasks() {
+  local database="$1"
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+}
+
 # Prints what earlier scripts recorded about a database, or an empty record:
-#   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
-#   voters   the etcd members at the last update, which are the only ones in patroni.yaml
-#   deleted  the complete spec of a database that had no node left, from the moment its deletion began
+#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
+#   voters          the etcd members at the last update, which are the only ones in patroni.yaml
+#   moved           the servers whose new addresses that update has put into patroni.yaml
+#   update          the update that these scripts have sent, until it has succeeded
+#   first_backups   the nodes that have a new backup repository, and no backup in it yet
+#   deleted         the complete spec of a database that had no node left, from the moment its deletion began
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
   local database="$1" database_file="$2"
@@ -557,39 +1020,50 @@ get_removal_record() {
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
 
-# Stores the record that is on standard input.
-put_removal_record() {
-  local database="$1"
-  run etcdctl_timed put "plan-recovery/removed/${database}"
+# Applies a jq program to a database's record, in memory and in etcd.
+edit_removal_record() {
+  local database="$1" jq_arguments=("${@:2}")
+  local directory record
+  directory=$(get_database_directory "${database}")
+  record=$(jq -c "${jq_arguments[@]}" "${directory}/record.json")
+  # Change: etcdctl put plan-recovery/removed/${database}
+  run etcdctl_timed put "plan-recovery/removed/${database}" <<<"${record}"
+  echo "${record}" >"${directory}/record.json"
 }
 
-# Prints the directory in memory where load_databases keeps a database's files.
+# Prints the directory in memory where load_database keeps a database's files. It is also the SCRATCH of its job.
 get_database_directory() {
   local database="$1"
-  echo "${SCRATCH}/databases/${database}"
+  echo "${SCRATCH%%/databases/*}/databases/${database}"
 }
 
-# Sets DATABASES to all ids, and writes these files to each database's directory:
+# Sets DATABASES to all ids, HOST_ENTRIES and KEY_ROOT, and loads each database.
+load_databases() {
+  local ids database
+  ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  mapfile -t DATABASES < <(printf '%s' "${ids}")
+  load_host_entries
+  KEY_ROOT=$(get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+  for database in "${DATABASES[@]}"; do load_database "${database}"; done
+}
+
+# Writes these files to the database's directory:
+#   stored.json     the spec in etcd
 #   database.json   the API's response
 #   request.json    an update request that changes nothing
 #   record.json     the removal record
-load_databases() {
-  local ids database directory
-  ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  mapfile -t DATABASES < <(printf '%s' "${ids}")
-  api_get /v1/hosts >"${SCRATCH}/hosts.json" \
-    || die 75 "could not list the hosts at ${RECOVERY_API}" 'run this script again'
-  for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
-    mkdir -p -- "${directory}"
-    get_database "${database}" >"${directory}/database.json" \
-      || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
-    get_stored_value "/database_specs/${database}" \
-      | build_update_request "${directory}/database.json" >"${directory}/request.json" \
-      || die_unreadable "${database}"
-    get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
-      || die_unreadable "${database}"
-  done
+load_database() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  mkdir -p -- "${directory}"
+  get_stored_value "/database_specs/${database}" >"${directory}/stored.json" || die_unreadable "${database}"
+  get_database "${database}" >"${directory}/database.json" \
+    || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
+  build_update_request "${directory}/database.json" <"${directory}/stored.json" >"${directory}/request.json" \
+    || die_unreadable "${database}"
+  get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
+    || die_unreadable "${database}"
 }
 
 die_unreadable() {
@@ -624,11 +1098,11 @@ require_valid_update() {
   local directory down users
   directory=$(get_database_directory "${database}")
   down=$(jq -nr --arg removed "${removed_hosts}" '
-    input as $request | input as $database | input as {$hosts}
+    input as $request | input as $database | input as $hosts
     | [($request.spec | .nodes, .services | .[]?.host_ids[]),
       ($database | .instances, .service_instances | .[]?.host_id)]
     | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
-    | unique | join(",")' "${request_file}" "${directory}/database.json" "${SCRATCH}/hosts.json")
+    | unique | join(",")' "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
   if [[ -n "${down}" ]]; then
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
       "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
@@ -637,41 +1111,6 @@ require_valid_update() {
     users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}")
     die 78 "database ${database} has a service without a database user" "add --connect-as USER: ${users}"
   fi
-}
-
-# An update can outlast the script, so its task is noted on disk and the next run waits for the same one.
-update_database() {
-  local database="$1" query="$2" request_file="$3"
-  local note_file="${RUN_DIR}/update-${database}" operation="${SELF##*/} ${query}" task='' noted_operation=''
-  if is_listed "${database}" "${OPTIONS[--release]:-}"; then
-    release_database "${database}"
-  elif [[ -s "${note_file}" ]]; then
-    read -r task noted_operation <"${note_file}"
-  fi
-  if [[ "${noted_operation}" != "${operation}" ]]; then
-    task=$(run_api_task POST "/v1/databases/${database}?${query}" "${request_file}")
-    run write_file "${note_file}" <<<"${task} ${operation}"
-  fi
-  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}"
-  run rm -- "${note_file}"
-  require_completed_task "the update of ${database}"
-}
-
-# An update that finished between two runs leaves its note, which would make a later one look finished too.
-forget_finished_updates() {
-  local note_file
-  for note_file in "${RUN_DIR}"/update-*; do
-    if grep -qsF " ${SELF##*/} " "${note_file}"; then run rm -- "${note_file}"; fi
-  done
-}
-
-# No API call cancels an operation that waits for a lost host, but a failed database accepts a new one.
-release_database() {
-  local database="$1"
-  local entry root
-  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
-  root=$(get_key_root)
-  run etcdctl_timed put "${root}/databases/${database}" <<<"${entry}"
 }
 
 # Sends a request, and prints the id of the task that it starts, if any.
@@ -698,11 +1137,15 @@ run_api_task() {
 }
 
 wait_for_task() {
-  local subject="$1" path="$2"
+  local subject="$1" path="$2" database="${3:-}"
+  local period remedy="cancel it with GET ${path}/cancel"
+  if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
   if ! poll_until "${DEADLINE_TASK}" "${subject}" finished probe_task "${path}" "${SCRATCH}/task.json"; then
     die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
-      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, add --release DATABASE"
+      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
   fi
+  period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
+  debug "The Control Plane ran ${subject} ${period}"
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.
@@ -739,49 +1182,86 @@ is_being_deleted() {
   jq -e 'has("deleted")' "${directory}/record.json" >/dev/null
 }
 
+is_deletion_confirmed() {
+  local database="$1"
+  is_listed "${database}" "${OPTIONS['--delete-database']:-},${OPTIONS['--restore-database']:-}"
+}
+
 require_consent_to_delete() {
   local databases=("$@")
-  local database unconfirmed='' affected=''
+  local database unconfirmed='' restorable='' lost='' choices=''
   for database in "${databases[@]}"; do
     if is_being_deleted "${database}"; then continue; fi
-    affected+="${affected:+,}${database}"
-    if ! is_listed "${database}" "${OPTIONS['--delete-database']:-}"; then
-      unconfirmed+="${unconfirmed:+, }${database}"
+    if has_backup_repository "${database}"; then
+      restorable+="${restorable:+,}${database}"
+    elif is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+      die 78 "database ${database} has no backup repository" "name it with --delete-database, not --restore-database"
+    else
+      warn "database ${database} has no backup repository: without those disks, its data is lost"
+      lost+="${lost:+,}${database}"
     fi
+    if ! is_deletion_confirmed "${database}"; then unconfirmed+="${unconfirmed:+, }${database}"; fi
   done
-  if [[ -n "${unconfirmed}" ]]; then
-    die 78 "every node of ${unconfirmed} is on a host that is gone, or has no data on ${HOST}" \
-      "bring one of those hosts back, or mount the missing disk, if you can. Otherwise add \
---delete-database ${affected}, and afterwards create each database again from its own backup"
+  if [[ -z "${unconfirmed}" ]]; then return 0; fi
+  choices="${restorable:+ --restore-database ${restorable}}${lost:+ --delete-database ${lost}}"
+  die 78 "every node of ${unconfirmed} is on a host that is gone, or has no data on ${HOST}" \
+    "bring one of those hosts back, or mount the missing disk, if you can. Otherwise add${choices}"
+}
+
+describe_deletion() {
+  local database="$1"
+  if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+    echo "Delete database ${database}, which has no node left, so that it can be restored from its backups"
+  else
+    echo "Delete database ${database}, which has no node left"
   fi
 }
 
 delete_database() {
   local database="$1"
-  local directory record task
+  local directory hosts instances
   directory=$(get_database_directory "${database}")
-  record=$(jq -nc 'input as $request | input | .deleted //= $request' "${directory}"/{request,record}.json)
-  put_removal_record "${database}" <<<"${record}"
+  hosts=$(jq -r '[.spec.nodes[].host_ids[]] | join(",")' "${directory}/request.json")
+  hosts=$(select_lost_hosts "${hosts}")
+  require_hosts_down "${hosts}"
+  require_unchanged_spec "${database}"
+  if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then request_restoration "${database}"; fi
+  edit_removal_record "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
+  instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
+  revoke_logins "${instances}"
   remove_database_services "${database}"
   forget_instance_resources "${database}"
+  delete_database_entry "${database}"
+  if ! is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+    info "To create ${database} again, with restore_config if it has backups, see its spec in ${DATA_DIR}/${RUN_DIR}/specs"
+  fi
+}
+
+delete_database_entry() {
+  local database="$1"
+  local task
+  # Irreversible: DELETE ${RECOVERY_API}/v1/databases/${database}?force=true
   task=$(run_api_task DELETE "/v1/databases/${database}?force=true")
   wait_for "${DEADLINE_TASK}" "the deletion of ${database}" 'absent|failed' probe_database_state "${database}"
   if [[ "${LAST_STATE}" == 'failed' ]]; then
     die 1 "the deletion of ${database} failed" \
       "see GET /v1/databases/${database}/tasks/${task} for the cause, then run this script again"
   fi
-  info "To restore ${database} from a backup, create it again with restore_config. Its spec is in ${DATA_DIR}/${RUN_DIR}/specs"
 }
 
-# Leaves only the resources that any host can delete: the network, the backup schedules and Patroni's keys in etcd.
+# Leaves only the resources that can still be deleted: the network, the backup schedules, Patroni's keys in etcd, and
+# the monitors on hosts that are up. No directory is among them, so no data is deleted.
 forget_instance_resources() {
   local database="$1"
-  local stored root
-  stored=$(get_stored_value "/resource_state/${database}" | jq -c '.state.resources
-    |= with_entries(select(.key | test("[.](network|job|patroni_cluster)$")))')
+  local healthy stored
+  healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
+  stored=$(get_stored_value "/resource_state/${database}" | jq -c --argjson healthy "${healthy}" '
+    .state.resources |= with_entries(
+      if .key | startswith("monitor.") then .value |= with_entries(select(IN(.value.attributes.host_id; $healthy[])))
+      else select(.key | test("[.](network|job|patroni_cluster)$")) end)')
   if [[ -z "${stored}" ]]; then return 0; fi
-  root=$(get_key_root)
-  run etcdctl_timed put "${root}/resource_state/${database}" <<<"${stored}"
+  # Irreversible: etcdctl put <key root>/resource_state/${database} (bypasses the API, to drop the lost instances)
+  run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${stored}"
 }
 
 # Prints a database's state, absent or unknown.
@@ -791,15 +1271,26 @@ probe_database_state() {
     || echo unknown
 }
 
-# Prints SQL that returns a node's position in each provider's WAL, as {PROVIDER: {lsn, committed_at}}.
-# spock.progress is written at most once a second, so the replication origin can be ahead of it.
+# Prints SQL that returns what a node has received from each provider, as {PROVIDER: {...}}:
+#   lsn            the position in the provider's WAL. Spock 6 has renamed its column
+#   committed_at   the last commit according to spock.progress, which can miss the final second
+#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
 get_progress_query() {
-  echo "SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
-      'lsn', greatest(p.remote_lsn, o.remote_lsn) - '0/0', 'committed_at', p.remote_commit_ts))
+  echo "WITH applied AS (
+      SELECT c.roident, max(c.timestamp) AS at
+      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(greatest(next - 100000, 3), next) AS id,
+        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+      WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
+    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
+      'lsn', greatest(coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn, o.remote_lsn)
+        - '0/0',
+      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text))
     FROM spock.subscription s
     JOIN spock.node n ON n.node_id = s.sub_origin
     LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
-    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name"
+    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
+    LEFT JOIN applied a ON a.roident = n.node_id"
 }
 
 # A single timeout must not lead to the advice to accept divergence.
@@ -838,7 +1329,9 @@ compare_progress() {
     def compare($lost):
       map({node} + .progress[$lost]) | (map(.lsn) | max) as $highest
       | map(select(.lsn == null)) as $unknown
-      | map(select(.lsn == $highest)) as $complete
+      # Sync events and transactions without replicated rows move the position too.
+      | [.[] | select(.lsn == $highest).last_applied | values] as $last_applied
+      | map(select(.lsn == $highest or IN(.last_applied; $last_applied[]))) as $complete
       | if $unknown != [] then
           {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
         elif $complete != . then
@@ -873,18 +1366,11 @@ compare_survivors() {
   mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
   lost_nodes=$(get_dropped_nodes "${directory}")
 
-  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)) || is_without_spock "${directory}/status.json"; then
+  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
     jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: []}'
   else
     get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" | compare_progress "${lost_nodes}"
   fi >"${directory}/comparison.json"
-}
-
-# Succeeds if a healthy instance reports no Spock, which is optional since Control Plane 1.0.
-is_without_spock() {
-  local database_file="$1"
-  jq -e '[.instances[]?] | any(.postgres.version and (.error // "") == "") and all(.spock.version == null)' \
-    "${database_file}" >/dev/null
 }
 
 # Reports every difference between survivors, and exits unless the operator has accepted all of them.
@@ -909,24 +1395,60 @@ missing rows from the most complete node with pgEdge ACE (table-diff, then table
   fi
 }
 
-# The API also removes a host that is running, so this is checked here.
-require_host_down() {
-  local host="$1" address="$2" ports=("${@:3}")
-  local state
-  state=$(probe_api "${API_URL_OF["${host}"]}")
-  if [[ "${state}" == 'serving' ]]; then
-    die 78 "${host} is running and serves a cluster" \
-      'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
-  fi
-  # An uninitialized Control Plane at this address is the replacement machine.
-  if [[ "${state}" != 'uninitialized' ]] \
-    && ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" \
-      closed probe_ports "${address}" "${ports[@]}"; then
-    die 75 "${host} is still listening on ${LAST_STATE}" \
-      'run bash recover.sh there. To remove it anyway, stop its Control Plane first'
-  fi
-  # A host stays healthy in the API for 30 s after it stops.
-  wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" 'down|absent' probe_host_entry "${host}"
+# The API also removes a host that is running, so this is checked here: at first, and again before each removal.
+require_hosts_down() {
+  local hosts="$1"
+  local host states fix='run bash recover.sh there. To remove it anyway, stop its Control Plane first'
+  # A host that is off only shows by a timeout, so all are probed at once.
+  states=$(
+    for host in ${hosts//,/ }; do echo "${host}=$(probe_lost_host "${host}")" & done
+    wait
+  )
+  for host in ${hosts//,/ }; do
+    if ! is_listed "${host}=closed" "${states}"; then
+      if ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" 'closed|serving|uninitialized' \
+        probe_lost_host "${host}"; then
+        die 75 "${host} is still listening on ${LAST_STATE}" "${fix}"
+      elif [[ "${LAST_STATE}" == 'serving' ]]; then
+        die 78 "${host} is running and serves a cluster" "${fix}"
+      fi
+    fi
+    # A host stays healthy in the API for 30 s after it stops.
+    wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" 'down|absent' probe_host_entry "${host}"
+  done
+}
+
+# A host that has been removed already loses nothing by this run, and may be joining again.
+require_other_hosts_down() {
+  local subject="$1" lost_hosts="$2"
+  local host others=''
+  for host in ${lost_hosts//,/ }; do
+    if [[ "${host}" != "${subject}" ]] && is_registered "${host}"; then others+="${others:+,}${host}"; fi
+  done
+  require_hosts_down "${others}"
+}
+
+# Prints closed, serving, uninitialized (which is its replacement), or the endpoints that accept connections.
+# A host that the inventory lacks is probed at the addresses in its entry, on this host's ports.
+probe_lost_host() {
+  local host="$1"
+  local api_url="${API_URL_OF["${host}"]:-${API_URL}}" addresses address url listening state
+  local -a endpoints=()
+  addresses="${ADDRESSES_OF["${host}"]:-$(get_host_field "${host}" '.peer_addresses[]?')}"
+  addresses+=" $(get_new_address "${host}")"
+  for address in ${addresses}; do
+    for url in "${api_url}" "${PEER_URL_OF["${host}"]:-${PEER_URL}}" ${CLIENT_URL_OF["${host}"]:-}; do
+      endpoints+=("$(get_url_at "${url}" "${address}")")
+    done
+  done
+  listening=$(get_listening 1.3 "${endpoints[@]}") # allows for one lost packet
+  for address in ${addresses}; do
+    url=$(get_url_at "${api_url}" "${address}")
+    if is_listed "${url}" "${listening}" && state=$(probe_api "${url}") && [[ "${state}" != 'unknown' ]]; then
+      listening="${state}"
+    fi
+  done
+  echo "${listening:-closed}"
 }
 
 exit_if_removed() {
@@ -935,14 +1457,6 @@ exit_if_removed() {
   state=$(probe_host_entry "${host}")
   members=$(get_members_of "${host}")
   if [[ "${state}" == 'absent' && -z "${members}" ]]; then exit_already_done; fi
-}
-
-# Prints closed, or the endpoints that accept connections.
-probe_ports() {
-  local address="$1" ports=("${@:2}")
-  local listening
-  listening=$(get_listening 3 "${ports[@]/#/${address}:}")
-  echo "${listening:-closed}"
 }
 
 # Prints up, down, absent or unknown.
@@ -954,35 +1468,45 @@ probe_host_entry() {
     || echo unknown
 }
 
-# Finds the databases that have anything on the given hosts, and checks all of their updates before the first one is
-# sent. Sets REMOVALS to those with a surviving node, and DELETIONS to the rest. A named host that is up stays.
-plan_removals() {
+# Prints those of the named hosts that the cluster lists as down. A named host that is up stays.
+select_lost_hosts() {
   local named_hosts="$1"
+  jq -r --arg named "${named_hosts}" '
+    $named / "," - [""] - map(select(.status.state | IN("unreachable", "unknown") | not).id) | unique | join(",")' \
+    <<<"${HOST_ENTRIES}"
+}
+
+# Finds the databases that have anything on the lost hosts, and checks all of their updates before the first one is
+# sent. Sets REMOVALS to those with a surviving node, and DELETIONS to the rest.
+plan_removals() {
+  local lost_hosts="$1"
   local database directory hosts lost
+  local -a promoting=()
   REMOVALS=() DELETIONS=()
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")
-    hosts=$(jq -nr --arg named "${named_hosts}" '
-      ($named / "," - [input.hosts[] | select(.status.state | IN("unreachable", "unknown") | not).id]) as $gone
-      | [input | (.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
-      | map(select(IN($gone[]))) | unique | join(",")' "${SCRATCH}/hosts.json" "${directory}/database.json")
-    if [[ -z "${hosts}" ]]; then continue; fi
+    hosts=$(jq -r --arg lost "${lost_hosts}" '
+      [(.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
+      | map(select(IN($lost / "," | .[]))) | unique | join(",")' "${directory}/database.json")
+    if [[ -z "${hosts}" ]] && has_node_outside "${database}" "${HOST}"; then continue; fi
     # If this host is a new machine, its own missing instances would make the update fail.
     lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
     if [[ -n "${lost}" ]]; then
       require_all_instances_lost "${database}" "${lost}"
       warn "database ${database} has no data on ${HOST}, so ${HOST} leaves it too. If a disk is only unmounted, mount it first"
-      hosts+=",${HOST}"
+      hosts+="${hosts:+,}${HOST}"
     fi
     if is_being_deleted "${database}" || ! has_node_outside "${database}" "${hosts}"; then
       DELETIONS+=("${database}")
-    else
+    elif [[ -n "${hosts}" ]]; then
       plan_removal "${database}" "${hosts}" 'add --also'
-      REMOVALS+=("${database}")
+      if is_awaiting_promotion "${database}"; then promoting+=("${database}"); else REMOVALS+=("${database}"); fi
     fi
   done
   require_consent_to_delete "${DELETIONS[@]}"
+  for database in "${REMOVALS[@]}"; do wait_for_primaries "${database}"; done
   require_equal_survivors "${REMOVALS[@]}"
+  REMOVALS+=("${promoting[@]}") # They go last, and their own jobs wait and compare.
 }
 
 # A host can only leave a database as a whole, which must not cost it an instance that still has its data.
@@ -1002,23 +1526,52 @@ require_all_instances_lost() {
 # update, because an update for one would wait forever for the others.
 plan_removal() {
   local database="$1" hosts="$2" fix_for_lost_host="$3"
-  local directory state
+  local directory
   directory=$(get_database_directory "${database}")
-  if ! jq -e 'any(.hosts[]; has("etcd_mode"))' "${SCRATCH}/hosts.json" >/dev/null; then
+  if ! jq -e 'any(has("etcd_mode"))' <<<"${HOST_ENTRIES}" >/dev/null; then
     die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
       'upgrade the Control Plane first'
   fi
   echo "${hosts}" >"${directory}/removed-hosts"
   build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/removal.json"
   require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
+}
 
-  # Promoting a replica takes about a minute, and an update fails until then. A failed database may never
-  # get a primary, so its update is attempted regardless.
+is_awaiting_promotion() {
+  local database="$1"
+  local directory state
+  directory=$(get_database_directory "${database}")
+  jq -e 'any(.spec.nodes[]; .host_ids[1])' "${directory}/request.json" >/dev/null || return 1
+  state=$(probe_primaries "${database}" "${directory}/removal.json")
+  [[ "${state}" != 'ready' ]]
+}
+
+# An update fails while a node has no primary. A failed database may never get one, so its update is attempted regardless.
+wait_for_primaries() {
+  local database="$1"
+  local directory state
+  directory=$(get_database_directory "${database}")
   state=$(jq -r .state "${directory}/database.json")
-  if [[ "${state}" =~ ^(available|degraded)$ ]] && ! is_listed "${database}" "${OPTIONS[--release]:-}"; then
+  if is_one_of "${state}" available degraded && ! is_released "${database}"; then
     wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
       probe_primaries "${database}" "${directory}/removal.json"
   fi
+}
+
+# Since Control Plane 1.0, removing a host updates every database that can be modified, and so waits for all their hosts.
+require_removable_host() {
+  local lost_hosts="$1"
+  local version database directory
+  version=$(api_get /v1/version | jq -nr 'input.version // ""') \
+    || die 75 "could not read the Control Plane's version from ${RECOVERY_API}" 'run this script again'
+  if [[ ! "${version}" =~ ^v?[1-9][0-9]*\. ]]; then return 0; fi
+  load_databases
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    if jq -e '.state | IN("available", "degraded", "failed")' "${directory}/database.json" >/dev/null; then
+      require_valid_update "${database}" "${directory}/request.json" "${lost_hosts}" 'add --also'
+    fi
+  done
 }
 
 # Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
@@ -1030,18 +1583,20 @@ build_removal_request() {
     | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))'
 }
 
-# Prints the removal record with an entry for each host that is leaving. After a failed update the spec no
-# longer lists them, so a retry keeps the first entries.
-build_removal_record() {
+# Adds an entry to record.json for each host that is leaving. After a failed update the spec no longer lists them, so a
+# retry keeps the first entries.
+plan_removal_record() {
   local directory="$1"
-  local hosts voters
+  local hosts voters record
   hosts=$(<"${directory}/removed-hosts")
   voters=$(get_voters)
-  jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
-    input as {$spec} | input as {$source_node} | input | .voters = $voters / "\n"
+  record=$(jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
+    input as {$spec} | input as {$instances} | input as {$source_node} | input | .voters = $voters / "\n"
     | reduce ($spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))) as $host (.;
-      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node})' \
-    "${directory}/request.json" "${directory}/comparison.json" "${directory}/record.json"
+      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node,
+        instances: [$instances[]? | select(.host_id == $host).id]})' \
+    "${directory}"/{request,database,comparison,record}.json)
+  echo "${record}" >"${directory}/record.json"
 }
 
 # Saves every database's spec, without secrets, as it was before the first removal.
@@ -1073,14 +1628,45 @@ describe_removal() {
 
 remove_database_hosts() {
   local database="$1"
-  local directory hosts findings record
+  local directory hosts others findings
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
+  if [[ ! -e "${directory}/comparison.json" ]]; then
+    wait_for_primaries "${database}"
+    require_equal_survivors "${database}"
+  fi
+  others=$(select_lost_hosts "${hosts}")
+  require_hosts_down "${others}"
   findings=$(jq -r '.findings[]' "${directory}/comparison.json")
   if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
-  record=$(build_removal_record "${directory}")
-  put_removal_record "${database}" <<<"${record}"
-  update_database "${database}" "remove_host=${hosts//,/'&remove_host='}" "${directory}/removal.json"
+  plan_removal_record "${directory}"
+  # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
+  update_database "${database}" removal "remove_host=${hosts//,/'&remove_host='}"
+  edit_removal_record "${database}" 'del(.update)'
+}
+
+revoke_removed_logins() {
+  local lost_hosts="$1"
+  local database directory instances
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    instances=$(jq -r --arg lost "${lost_hosts}" '.hosts[$lost / "," | .[]].instances[]?' "${directory}/record.json")
+    revoke_logins "${instances}"
+  done
+}
+
+# The Control Plane leaves the etcd users of lost instances behind. With one, an old disk could boot into a writable
+# primary.
+revoke_logins() {
+  local instances="$1"
+  local instance users
+  for instance in ${instances}; do
+    # Irreversible: etcdctl user delete instance-<instance>
+    if run etcdctl_timed user delete "instance-${instance}"; then continue; fi
+    if ! users=$(etcdctl_timed user list) || is_listed "instance-${instance}" "${users}"; then
+      die 75 "could not delete the etcd user instance-${instance}" 'run this script again'
+    fi
+  done
 }
 
 # Verification repeats the note until the operator deletes its file.
@@ -1093,25 +1679,226 @@ add_repair_note() {
 # Also removes the etcd member that a failed join left behind.
 remove_host_entry() {
   local host="$1"
-  local member_ids member_id state task=''
-  forget_finished_updates
+  local state task=''
   state=$(probe_host_entry "${host}")
-  if [[ "${state}" != 'absent' ]]; then task=$(run_api_task DELETE "/v1/hosts/${host}"); fi
+  if [[ "${state}" != 'absent' ]]; then
+    # Other steps have changed things by now, so a refusal is only a temporary failure.
+    (require_hosts_down "${host}") || exit 75
+    (require_removable_host "${host}") || exit 75
+    # Change: etcdctl del plan-recovery/retired/${host}
+    run etcdctl_timed del "plan-recovery/retired/${host}"
+    # Irreversible: DELETE ${RECOVERY_API}/v1/hosts/${host}
+    task=$(run_api_task DELETE "/v1/hosts/${host}")
+  fi
   if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
     wait_for_task "the removal of ${host}" "/v1/hosts/${host}/tasks/${task}"
     require_completed_task "the removal of ${host}"
   fi
   wait_for "${DEADLINE_TASK}" "${host} to leave the host list" absent probe_host_entry "${host}"
+  remove_etcd_member "${host}"
+}
+
+remove_etcd_member() {
+  local host="$1"
+  local member_ids member_id
   member_ids=$(get_members_of "${host}" | awk '{ print $1 }')
   for member_id in ${member_ids}; do
+    # Irreversible: etcdctl member remove <the member of ${host}>
     run etcdctl_timed member remove "${member_id}"
   done
+}
+
+# Succeeds if --retire names the host, and the cluster does not know yet that it will not be replaced.
+is_retirement_pending() {
+  local host="$1"
+  local retired
+  is_listed "${host}" "${OPTIONS[--retire]:-}" || return 1
+  retired=$(etcdctl_timed get --print-value-only "plan-recovery/retired/${host}") || retired=''
+  [[ -z "${retired}" ]]
+}
+
+record_retirement() {
+  local host="$1"
+  # Change: etcdctl put plan-recovery/retired/${host}
+  run etcdctl_timed put "plan-recovery/retired/${host}" <<<yes
+}
+
+has_backup_repository() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json" >/dev/null
+}
+
+# Stores what the restoration needs in etcd, under plan-recovery/restore/DATABASE, until the database is back:
+#   request        the complete old spec
+#   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
+#   attempt        the id of the new repository in the last request, by which a rerun recognizes its database
+request_restoration() {
+  local database="$1"
+  local directory order
+  directory=$(get_database_directory "${database}")
+  order=$(get_database_tasks "${database}" | jq -c --slurpfile request "${directory}/request.json" '
+    [$request[0].spec | .backup_config as $inherited
+      | .nodes[] | select((.backup_config // $inherited).repositories[0]).name] as $candidates
+    | map(select(.type == "node_backup" and .status == "completed").node_name | select(IN($candidates[])))
+    | {request: $request[0], source_node: (last // $candidates[0])}') || die_unreadable "${database}"
+  # Change: etcdctl put plan-recovery/restore/${database}
+  run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
+}
+
+# Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
+start_job() {
+  local database="$2"
+  local limit="${OPTIONS[--parallel]:-4}" directory
+  directory=$(get_database_directory "${database}")
+  while (($(jobs -pr | wc -l) >= limit)); do wait -n || true; done
+  JOBS+=("${database}")
+  (
+    SCRATCH="${directory}"
+    trap 'echo "$?" 2>/dev/null >"${SCRATCH}/status"' EXIT
+    "$@"
+  ) &
+}
+
+# Exits if a job has failed. A refusal becomes status 75, because other databases may have changed by then.
+wait_for_jobs() {
+  local database directory status failed='' result=75
+  wait
+  for database in "${JOBS[@]}"; do
+    directory=$(get_database_directory "${database}")
+    status=$(cat -- "${directory}/status" 2>/dev/null) || status='killed'
+    if [[ "${status}" == 0 ]]; then continue; fi
+    failed+="${failed:+, }${database}"
+    if ! is_one_of "${status}" 75 78; then result=70; fi # see `die`
+  done
+  if [[ -n "${failed}" ]]; then
+    info "Not finished: ${failed}. The errors are above"
+    exit "${result}"
+  fi
+}
+
+is_released() {
+  local database="$1"
+  is_listed "${database}" "${OPTIONS[--release]:-}"
+}
+
+# Sends a request and waits for its task. An update can outlast the script, so the next run waits for the same one.
+# The kind is removal, addition or withdrawal. The note stays in the record until the caller deletes it.
+update_database() {
+  local database="$1" kind="$2" query="$3"
+  local directory task
+  directory=$(get_database_directory "${database}")
+  task=$(find_update_to_resume "${database}" "${kind}")
+  if [[ -z "${task}" ]]; then
+    require_unchanged_spec "${database}"
+    # Rarely: --release is given
+    if is_released "${database}"; then release_database "${database}"; fi
+    note_update "${database}" "${kind}"
+    task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
+    edit_removal_record "${database}" --arg task "${task}" '.update.task = $task'
+    get_stored_value "/database_specs/${database}" >"${directory}/stored.json"
+  fi
+  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}"
+  edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
+  require_completed_task "the update of ${database}"
+}
+
+# An update replaces the whole spec, and deletes the data of any node that it leaves out.
+require_unchanged_spec() {
+  local database="$1"
+  local directory current
+  directory=$(get_database_directory "${database}")
+  current=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
+  if [[ "${current}" != "$(<"${directory}/stored.json")" ]]; then
+    die 75 "the spec of database ${database} has changed since this script read it" \
+      'run this script again, which starts from the new spec'
+  fi
+}
+
+# This comes before the request, whose response may never arrive. Task ids sort by time.
+note_update() {
+  local database="$1" kind="$2"
+  local latest released=false
+  latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_unreadable "${database}"
+  if is_released "${database}"; then released=true; fi
+  edit_removal_record "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson released "${released}" \
+    '.update = {$kind, $after, $released}'
+}
+
+# Prints the note on the last update that these scripts sent, with its task and one of these outcomes, or nothing:
+#   running, completed   it only needs to be waited for
+#   failed               this includes one that --release gives up, unless --release itself sent it
+#   superseded           it failed, and somebody else has updated the database since
+get_noted_update() {
+  local database="$1"
+  local directory note updates task released=false
+  directory=$(get_database_directory "${database}")
+  note=$(jq -c '.update // empty' "${directory}/record.json")
+  if [[ -z "${note}" ]]; then return 0; fi
+  updates=$(get_database_tasks "${database}" \
+    | jq -c --argjson note "${note}" 'map(select(.type == "update" and .task_id > $note.after))') || return
+  task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}")
+  if [[ -z "${task}" ]]; then return 0; fi
+  if is_released "${database}"; then released=true; fi
+  api_get "/v1/databases/${database}/tasks/${task}" | jq -nc --argjson note "${note}" --arg task "${task}" \
+    --argjson updates "${updates}" --argjson released "${released}" '
+    (input | $note.status // .status) as $status | $note + {$task, outcome: (
+      if $status == "completed" then "completed"
+      elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
+      elif any($updates[]; .status == "completed") then "superseded"
+      else "failed" end)}'
+}
+
+# Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.
+find_update_to_resume() {
+  local database="$1" kind="$2"
+  local directory update
+  directory=$(get_database_directory "${database}")
+  update=$(get_noted_update "${database}") || die_unreadable "${database}"
+  jq -nr --argjson update "${update:-null}" --arg kind "${kind}" '
+    def placement: [.spec | .nodes, .services | .[]? | [.name // .service_id, (.host_ids | sort)]] | sort;
+    select((input | placement) == (input | placement))
+    | $update | select(.kind == $kind and IN(.outcome; "running", "completed")).task' \
+    "${directory}/request.json" "${directory}/${kind}.json"
+}
+
+# An operation that waits for a lost host would resume on its replacement, so it is cancelled. It cannot finish
+# cancelling without that host either, but a database that is marked as failed accepts a new operation.
+release_database() {
+  local database="$1"
+  local tasks task path entry
+  tasks=$(get_database_tasks "${database}" | jq -r '.[] | select(.status | IN("pending", "running")).task_id') \
+    || die_unreadable "${database}"
+  for task in ${tasks}; do
+    path="/v1/databases/${database}/tasks/${task}"
+    # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
+    if run api_get "${path}/cancel"; then
+      info "Cancelled task ${task} of database ${database}"
+      poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
+    else
+      warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
+    fi
+  done
+  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
+  # Change: etcdctl put <key root>/databases/${database} (bypasses the API, to mark it as failed)
+  run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
+}
+
+# Records the databases and instances that had already failed, so that they do not fail verification.
+record_database_state() {
+  local file="${RUN_DIR}/failed-before"
+  if [[ -e "${file}" ]]; then return 0; fi
+  get_databases | jq -r '.[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
+    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  run mv -T -- "${file}.new" "${file}"
 }
 
 remove_database_services() {
   local database="$1"
   local service_ids service_id
   service_ids=$(docker_retry service ls --quiet --filter "label=pgedge.database.id=${database}")
+  # Irreversible: docker service rm <service> (each one of ${database})
   for service_id in ${service_ids}; do run docker_retry service rm "${service_id}"; done
 }
 
@@ -1133,15 +1920,16 @@ query_instance() {
   if [[ -n "${containers}" ]]; then
     docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
   else
-    run_beside_instance "${instance}" "${psql_command[@]}"
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
   fi
 }
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
 run_beside_instance() {
-  local instance="$1" program="$2" arguments=("${@:3}")
-  local service='plan-recovery-query' instance_service option_lines status=0
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
@@ -1151,7 +1939,9 @@ run_beside_instance() {
       .ContainerSpec.Image') || return
   mapfile -t options <<<"${option_lines}"
 
+  # Change: docker service rm ${service}
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
@@ -1167,11 +1957,13 @@ probe_service_task() {
   echo "${state%% *}"
 }
 
-# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
-# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now reported=''
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
@@ -1185,6 +1977,9 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
@@ -1209,7 +2004,7 @@ get_saved_restart_delay() {
 # Updates a service with the given options, and removes its hold if it has one.
 release_service() {
   local service="$1"
-  local saved_delay saved_mode
+  local saved_delay saved_mode limits limit
   local -a changes=("${@:2}")
   saved_delay=$(get_saved_restart_delay "${service}")
   if [[ -n "${saved_delay}" ]]; then
@@ -1221,8 +2016,67 @@ release_service() {
     else
       changes+=(--env-rm PGEDGE_ETCD_MODE)
     fi
+    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
+    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
+    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
   fi
   run docker_retry service update "${changes[@]}" --detach "${service}"
+}
+
+# Prints those of the hosts that have a service. That of a removed host may have been deleted.
+get_deployed_hosts() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+  done
+}
+
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
 }
 
 require_service_manager() { require_commands 'docker'; }
@@ -1232,18 +2086,39 @@ retire_service() {
   local service="$1"
   local existing
   existing=$(get_service_names)
+  # Change: docker service update --replicas 0 ... ${service}
   if is_listed "${service}" "${existing}"; then release_service "${service}" --replicas 0; fi
+}
+
+# Prints NAME NODE_ID for each service of the stack that is pinned to a node.
+get_pins() {
+  local deployed host node
+  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  for host in ${deployed}; do
+    node=$(get_pinned_node "${SERVICE_OF["${host}"]}")
+    if [[ -n "${node}" ]]; then echo "${SERVICE_OF["${host}"]#"${STACK}_"} ${node}"; fi
+  done
+}
+
+record_pins() {
+  local pins=''
+  if has_marker pins; then return; fi
+  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_pins); fi # in a new Swarm, every node is new
+  run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

@@ -8,12 +8,36 @@
 #
 # Options:
 #   --apply   make the changes
+#   --address ADDRESS   this machine's IP address, if it replaces a server that had another
 #   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   join_swarm:
+#    1204 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm]
+#    1206   POST http://docker/swarm/join  (on Docker's socket)
+#   pin_service_here:
+#    1291   docker service update ... --constraint-add node.id==<node> control-plane_host-3
+#    1294 ! docker node demote <old node>
+#    1296 ! docker node rm --force <old node>
+#   stop_service:
+#    1424   docker service scale control-plane_host-3=0
+#    1446   docker kill <container>  (of control-plane_host-3)
+#   clear_server:
+#     456   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
+#     404   mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
+#   set_old_instances_aside:  [rarely, if a removed host joins with its old disk]
+#    1019   mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...
+#   apply_new_address:  [rarely, if --address is given]
+#    1242   docker service update --env-add PGEDGE_PEER_ADDRESSES=<new address> ... control-plane_host-3
+#   start_service:
+#    1452   docker service update --replicas 1 ... control-plane_host-3
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -31,6 +55,8 @@ readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-3'
 readonly API_URL='http://192.168.104.3:3000'
+readonly CLIENT_URL='https://192.168.104.3:2379'
+readonly PEER_URL='https://192.168.104.3:2380'
 readonly UNDO_SCRIPT='undo/undo-on-host-3.sh'
 readonly NEXT='07-verify-on-host-1.sh, on host-1 (192.168.104.1)'
 readonly REJOIN_ADVICE='run on host-1: bash recover.sh --gone host-3; then on host-3: bash recover.sh'
@@ -47,8 +73,10 @@ readonly DEADLINE_API='180'
 readonly DEADLINE_FRESH='90'
 readonly DEADLINE_JOIN='600'
 readonly -a API_TLS=()
+readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
+readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 readonly -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
@@ -61,15 +89,23 @@ readonly -A PEER_URL_OF=(
 )
 readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE=''
-readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='' ['--swarm-token-file']='FILE')
+readonly -A OPTION_SYNTAX=(
+  ['--apply']=''
+  ['--incident']='N'
+  ['--verbose']=''
+  ['--address']='ADDRESS'
+  ['--swarm-token-file']='FILE'
+)
 
-# ---- main: the preflight checks, then the steps. Every change goes through `run`.
+# ---- main: the preflight checks, then the steps.
 
 preflight() {
   require_this_machine
   require_commands 'etcdctl'
   require_api_certificates
   load_host_entries
+  require_free_address
+  OWN_API=$(get_current_url "${HOST}" "${API_URL}")
   select_run_to_join
   if has_joined "${HOST}" "${API_URL}"; then
     if ! has_marker cleared; then exit_already_done; fi
@@ -79,6 +115,7 @@ preflight() {
   require_no_join_in_progress
   report_own_old_cluster
   require_renamable_data
+  require_movable_instances
   require_service_as_planned
   require_synchronized_clock
   assess_swarm_membership manager
@@ -90,8 +127,12 @@ apply() {
     step "6.1a Pin ${SERVICE} to this node" pin_service_here
     step "6.1a Stop ${SERVICE}" stop_service
     step "6.1b Move any old data and credentials to ${DATA_DIR}/${RUN_DIR}/before" clear_server
+    # Rarely: a removed host joins with its old disk
+    step '6.1b Set any old database instances aside' set_old_instances_aside
+    # Rarely: --address is given
+    if [[ -n "${OPTIONS[--address]:-}" ]]; then step "6.1c Give ${SERVICE} its new address" apply_new_address; fi
     step "6.1c Start ${SERVICE}" start_service
-    step "6.1d, 6.1e Join the cluster through ${RECOVERY_API}" join_cluster "${API_URL}"
+    step "6.1d, 6.1e Join the cluster through ${RECOVERY_API}" join_cluster "${OWN_API}"
   fi
   step "6.1f Verify that ${HOST} is a healthy voting member" verify_join
 }
@@ -111,7 +152,7 @@ require_no_join_in_progress() {
 # The restored cluster has no entry for this host, so any cluster that it serves is the old one.
 report_own_old_cluster() {
   local state
-  state=$(probe_api "${API_URL}" 2)
+  state=$(probe_api "${OWN_API}" 2)
   if [[ "${state}" == 'serving' ]]; then report_split_brain "${HOST}"; fi
 }
 
@@ -203,7 +244,7 @@ wait_for_healthy_hosts() {
 # must also answer itself, or have reported since the given Unix time.
 probe_hosts() {
   local since="$1"
-  local statuses host state updated_at reported api_state
+  local statuses host state updated_at reported api_url api_state
   statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
   for host in "${@:2}"; do
     read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
@@ -212,7 +253,8 @@ probe_hosts() {
       return
     fi
     if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
-    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
+    api_url=$(get_current_url "${host}" "${API_URL_OF["${host}"]:-}")
+    api_state=$(probe_api "${api_url}" 2)
     if [[ "${api_state}" != 'serving' ]]; then
       echo "${host} has not reported since ${updated_at}"
       return
@@ -242,6 +284,49 @@ require_api_certificates() {
       die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
     fi
   done
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
 }
 
 # The password goes into the environment, because any user can read a command line.
@@ -316,6 +401,7 @@ set_aside() {
       target="${RUN_DIR}/attempt-${attempt}"
     done
     run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
     run mv -T -- "${name}" "${target}/${name}"
   done
 }
@@ -343,7 +429,9 @@ get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 # Prints the lines of get_members that belong to a server.
 get_members_of() {
   local host="$1"
-  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+  local url
+  url=$(get_current_url "${host}" "${PEER_URL_OF["${host}"]}")
+  get_members | awk -v name="${host}" -v url="${url}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
@@ -364,6 +452,8 @@ remove_stale_learner() {
   local host="$1"
   local ids id
   ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
+  # Rarely: a failed join has left a learner
+  # Change: etcdctl member remove <learner>
   for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
 }
 
@@ -389,6 +479,7 @@ has_joined() {
   local state api_state
   state=$(get_host_field "${host}" .status.state)
   if [[ "${state}" != 'healthy' ]]; then return 1; fi
+  api_url=$(get_current_url "${host}" "${api_url}")
   api_state=$(probe_api "${api_url}")
   [[ "${api_state}" == 'serving' ]]
 }
@@ -413,6 +504,7 @@ join_cluster() {
   local api_url="$1"
   local http_status
   wait_for "${DEADLINE_API}" "the API at ${api_url}" uninitialized probe_api "${api_url}"
+  require_joinable_version "${api_url}"
   if ! api_get /v1/cluster/join-token >"${SCRATCH}/join-token"; then
     die 75 "${RECOVERY_API} returned no join token" 'run this script again in a minute'
   fi
@@ -458,8 +550,13 @@ is_listed() {
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
+  require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
   fi
@@ -515,11 +612,67 @@ has_address() {
   return 1
 }
 
+# Prints a URL with another address in it.
+get_url_at() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
+get_new_address() {
+  local host="$1"
+  local former="${ADDRESSES_OF["${host}"]:-}" current address
+  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
+    echo "${OPTIONS[--address]}"
+    return
+  fi
+  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
+    return 0
+  fi
+  current=$(get_host_field "${host}" '.peer_addresses[]?')
+  for address in ${current}; do
+    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+  done
+  echo "${current%%$'\n'*}"
+}
+
+# Prints one of a host's URLs from the inventory, at the address that the host has now.
+get_current_url() {
+  local host="$1" url="$2"
+  local address
+  address=$(get_new_address "${host}")
+  if [[ -n "${address}" ]]; then get_url_at "${url}" "${address}"; else echo "${url}"; fi
+}
+
+require_free_address() {
+  local address="${OPTIONS[--address]:-}"
+  local host used
+  if [[ -z "${address}" ]]; then return 0; fi
+  if ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "give one of this machine's: ip -o address"
+  elif ! is_ip_address "${ADDRESS}"; then
+    die 64 "the inventory knows ${HOST} by its name, ${ADDRESS}" 'point that name at this machine, and leave out --address'
+  fi
+  for host in "${HOSTS[@]}" ${REGISTERED_HOSTS}; do
+    used="${ADDRESSES_OF["${host}"]:-} $(get_host_field "${host}" '.peer_addresses[]?')"
+    if [[ "${host}" != "${HOST}" ]] && is_listed "${address}" "${used}"; then
+      die 78 "${address} belongs to ${host}" "give this machine an address of its own"
+    fi
+  done
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -665,7 +818,7 @@ begin_run() {
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*; do
+  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi
@@ -721,9 +874,12 @@ poll_until() {
 # Like poll_until, but exits when the time is up.
 wait_for() {
   local limit="$1" subject="$2"
-  if ! poll_until "$@"; then
-    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
-  fi
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
@@ -770,11 +926,119 @@ require_commands() {
   done
 }
 
-# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
-# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+# Prints the version of the Control Plane at an API URL, or "unknown".
+get_api_version() {
+  local url="$1"
+  api_request 5 -f "${url}/v1/version" | jq -ner 'input.version | strings' 2>/dev/null || echo unknown
+}
+
+# Prints a number that orders minor releases, or 0 for a development build.
+get_release_number() {
+  local version="$1"
+  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
+    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
+  else
+    echo 0
+  fi
+}
+
+# Refuses a Control Plane of an older release than the one that wrote the data, and warns about any other difference.
+require_compatible_version() {
+  local subject="$1" actual="$2" origin="$3" expected="$4"
+  local actual_number expected_number
+  actual_number=$(get_release_number "${actual}")
+  expected_number=$(get_release_number "${expected}")
+  if ((expected_number == 0 || actual_number == expected_number)); then
+    return
+  elif ((actual_number == 0)); then
+    warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
+  elif ((actual_number > expected_number)); then
+    warn "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
+  else
+    die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
+      "change it to ${expected}, then run this script again"
+  fi
+}
+
+# Requires that the Control Plane at an API URL can join the recovered cluster.
+require_joinable_version() {
+  local url="$1"
+  local actual expected
+  actual=$(get_api_version "${url}")
+  expected=$(get_api_version "${RECOVERY_API}")
+  require_compatible_version "${url}" "${actual}" "${RECOVERY_HOST}" "${expected}"
+}
+
+require_movable_instances() {
+  local directories directory
+  directories=$(list_instance_directories)
+  while IFS= read -r directory; do
+    if [[ -n "${directory}" ]] && mountpoint -q -- "${directory}"; then
+      die 78 "${directory} holds a dropped database instance, and is a mount point" \
+        'unmount it and remove the empty directory, then run this script again'
+    fi
+  done <<<"${directories}"
+}
+
+# They stay next to where they were, because databases often have a file system of their own.
+set_old_instances_aside() {
+  local listing directory target
+  local -a directories
+  listing=$(list_instance_directories)
+  mapfile -t directories < <(printf '%s' "${listing}")
+  for directory in "${directories[@]}"; do
+    target="${directory%/*}/.before-${RECOVERY_ID}"
+    stop_old_instance "${directory##*/}"
+    if [[ -e "${directory}" ]]; then
+      run mkdir -p -- "${target}"
+      # Change: mv <an old instance's directory> <next to it>/.before-${RECOVERY_ID}/...
+      run mv -T -- "${directory}" "${target}/${directory##*/}"
+      info "Moved ${directory} to ${target}"
+    fi
+    forget_old_instance "${directory##*/}"
+  done
+}
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now reported=''
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
@@ -788,6 +1052,9 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
@@ -834,7 +1101,7 @@ get_saved_restart_delay() {
 # Updates a service with the given options, and removes its hold if it has one.
 release_service() {
   local service="$1"
-  local saved_delay saved_mode
+  local saved_delay saved_mode limits limit
   local -a changes=("${@:2}")
   saved_delay=$(get_saved_restart_delay "${service}")
   if [[ -n "${saved_delay}" ]]; then
@@ -846,6 +1113,9 @@ release_service() {
     else
       changes+=(--env-rm PGEDGE_ETCD_MODE)
     fi
+    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
+    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
+    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
   fi
   run docker_retry service update "${changes[@]}" --detach "${service}"
 }
@@ -924,11 +1194,16 @@ require_swarm_token() {
 # This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
 join_swarm() {
   local address='' # Docker then advertises the address from which it reaches the manager
-  if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then address=$(get_advertise_address); fi
+  if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then
+    address="${OPTIONS[--address]:-$(get_advertise_address)}"
+  fi
   jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
     '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
     <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
+  # Rarely: this machine is in another Swarm
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker_retry swarm leave --force; fi
+  # Change: POST http://docker/swarm/join (on Docker's socket)
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   if [[ -s "${SCRATCH}/output" ]]; then
@@ -952,6 +1227,48 @@ probe_recovery_node() {
   docker_once node inspect "${node}" | jq -ner 'input[0].Status.State | strings' || echo unknown
 } 2>/dev/null
 
+# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
+apply_new_address() {
+  local address="${OPTIONS[--address]}"
+  local settings setting
+  local -a changes=()
+  settings=$(get_service_spec "${SERVICE}" '.TaskTemplate.ContainerSpec.Env[]?' \
+    | jq -Rnr --arg former "${ADDRESS}" --arg address "${address}" '
+      [inputs | capture("^(?<key>PGEDGE_(PEER|CLIENT)_ADDRESSES)=(?<value>.*)")] | from_entries
+      | map_values(. / "," | map(if . == $former then $address else . end))
+      | .PGEDGE_PEER_ADDRESSES |= [$address] + ((. // []) - [$address])
+      | to_entries[] | "\(.key)=\(.value | join(","))"')
+  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
+  # Change: docker service update --env-add PGEDGE_PEER_ADDRESSES=<new address> ... ${SERVICE}
+  run docker_retry service update --detach "${changes[@]}" "${SERVICE}"
+}
+
+list_instance_directories() {
+  local directory
+  for directory in "${DATA_DIR}"/instances/*; do
+    if [[ -d "${directory}" ]]; then echo "${directory}"; fi
+  done
+}
+
+# The removal has deleted its service. One that still runs belongs to a database that the cluster does not know.
+stop_old_instance() {
+  local instance="$1"
+  if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
+    die 75 "instance ${instance} is ${LAST_STATE} here, although the cluster has no host ${HOST}" \
+      "save its data if you need it. On a manager: docker service ls -qf label=pgedge.instance.id=${instance} | xargs -r docker service rm; then run this script again"
+  fi
+}
+
+probe_instance_container() {
+  local instance="$1"
+  local containers
+  containers=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Nothing on a Swarm host would start an instance by itself.
+forget_old_instance() { :; }
+
 # Prints the node ID in a service's constraints, or nothing.
 get_pinned_node() {
   local service="$1"
@@ -971,10 +1288,54 @@ pin_service() {
       changes+=(--constraint-rm "${constraint}")
     fi
   done <<<"${constraints}"
+  # Change: docker service update ... --constraint-add node.id==<node> ${service}
   run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
   if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
+    # Irreversible: docker node demote <old node>
     run docker_once node demote "${old_node}" || true
+    # Irreversible: docker node rm --force <old node>
     run docker_once node rm --force "${old_node}" || true
+  fi
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
   fi
 }
 
@@ -1005,20 +1366,47 @@ get_service_state() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# Requires the inventory's data directory and API port: on other ports, a healthy cluster looks like a lost one.
+# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
 require_service_as_planned() {
-  local container sources port
-  local fix='correct the inventory, and compile again'
+  local container sources environment config
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then return; fi
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
   if ! has_data_dir_among "${sources}"; then
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" "${fix}"
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
-  port=$(jq -r '.Config.Env[] | capture("^PGEDGE_HTTP__PORT=(?<port>.*)").port' <<<"${container}")
-  if [[ -n "${port}" && "${port}" != "${API_URL##*:}" ]]; then
-    die 78 "${SERVICE} serves its API on port ${port}, not ${API_URL##*:}" "${fix}"
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
   fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local mounts
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}" \
+    | map_container_paths "${mounts}"
 }
 
 has_data_dir_among() {
@@ -1033,6 +1421,7 @@ has_data_dir_among() {
 
 # Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
 stop_service() {
+  # Change: docker service scale ${SERVICE}=0
   run docker_retry service scale --detach "${SERVICE}=0"
   wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
   kill_containers
@@ -1054,22 +1443,27 @@ cancel_tasks() {
 kill_containers() {
   local containers id
   containers=$(get_containers)
+  # Change: docker kill <container> (of ${SERVICE})
   for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
 }
 
 # An earlier recovery may have left a hold on it.
+# Change: docker service update --replicas 1 ... ${SERVICE}
 start_service() { release_service "${SERVICE}" --replicas 1; }
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

@@ -8,21 +8,81 @@
 # nodes from the most complete survivor, and updates the etcd members in every Patroni configuration.
 # Pause writes first: rows that are written while a node is being added may never replicate.
 #
+# It also restores the databases that have lost every node, from their pgBackRest repositories.
+#
 # Cannot be undone: instances whose data is missing on host-1 are replaced, so their old disk can no longer be used.
 #
 # Options:
 #   --apply   make the changes
 #   --accept-divergence DB,DB   continue although the surviving nodes of these databases may hold different rows
+#   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
+#   --delete-database DB,DB   delete these databases if none of their nodes has survived
+#   --all   add every host that has joined again, in the same update
 #   --writes-paused   confirm that applications have stopped writing
-#   --database DB,DB   only these databases
-#   --source-node NODE   copy from this node instead
-#   --release DB,DB   update these databases although an operation is stuck or a node has no primary
+#   --database DB,DB   add hosts to these databases only
+#   --source-node NODE   copy or restore this node instead
+#   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
 #   --connect-as USER   the database user for supporting services that have none
+#   --parallel N   update this many databases at a time, instead of 4
+#   --no-verification   leave the verification to phase 8
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   preflight:
+#    2679   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2681   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#   delete_database:  [rarely, if a database has no node left, and an option names it]
+#    2233   etcdctl put plan-recovery/restore/$database
+#     831   etcdctl put plan-recovery/removed/$database
+#    2044 ! etcdctl user delete instance-<instance>
+#    2633 ! docker service rm <service>  (each one of $database)
+#    1193 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
+#    1173 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#   restore_from_repository:  [rarely, if --restore-database was given]
+#    2340   etcdctl del plan-recovery/restore/$database
+#    1173 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#    2380   etcdctl put plan-recovery/restore/$database
+#    2382   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
+#    2679   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2681   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#     831   etcdctl put plan-recovery/removed/$database
+#    2033 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2542 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2551   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    1803 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2542 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2551   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1829   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2542 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2551   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2210   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
+#   rebuild_database:
+#    2679   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2681   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2033 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2542 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2551   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#     831   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
+#    1803 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2542 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2551   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#     831   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
+#     831   etcdctl put plan-recovery/removed/$database
+#    1829   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2542 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2551   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2210   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
+#   verify_databases:
+#     333   mv {follow_ups,repairs,unknown,advice} $RUN_DIR/...  (into before/, overwriting nothing)
+#    2679   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2681   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2147   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -38,6 +98,8 @@ readonly HOST='host-1'
 readonly ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
+readonly API_URL='http://192.168.104.1:3000'
+readonly PEER_URL='https://192.168.104.1:2380'
 readonly NEXT='resume writes, and run bash recover.sh to verify again'
 readonly REJOIN_ADVICE='restore the credentials of host-1 from a backup archive'
 readonly PLAN='acme-host-1-06c4b23ddce6'
@@ -50,6 +112,23 @@ readonly DEADLINE_API='180'
 readonly DEADLINE_FRESH='90'
 readonly DEADLINE_TASK='600'
 readonly -a API_TLS=()
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+readonly -A API_URL_OF=(
+  ['host-1']='http://192.168.104.1:3000'
+  ['host-2']='http://192.168.104.2:3000'
+  ['host-3']='http://192.168.104.3:3000'
+)
+readonly -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
+)
+readonly -A PEER_URL_OF=(
+  ['host-1']='https://192.168.104.1:2380'
+  ['host-2']='https://192.168.104.2:2380'
+  ['host-3']='https://192.168.104.3:2380'
+)
 readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE='instances whose data is missing on host-1 are replaced, so their old disk can no longer be used.'
 readonly -A OPTION_SYNTAX=(
@@ -57,37 +136,62 @@ readonly -A OPTION_SYNTAX=(
   ['--incident']='N'
   ['--verbose']=''
   ['--accept-divergence']='DB,DB'
+  ['--restore-database']='DB,DB'
+  ['--delete-database']='DB,DB'
+  ['--all']=''
   ['--writes-paused']=''
   ['--database']='DB,DB'
   ['--source-node']='NODE'
   ['--release']='DB,DB'
   ['--connect-as']='USER'
+  ['--parallel']='N'
+  ['--no-verification']=''
 )
 
-# ---- main: the preflight checks, then the steps. Every change goes through `run`.
+# ---- main: the preflight checks, then the steps.
 
 preflight() {
+  local candidates='host-1'
+  ADDITIONS=() RESTORATIONS=()
   require_own_host
   require_restored_cluster
   require_host_joined 'host-1'
   load_databases
+  MOVED_SERVERS=$(list_moved_servers)
   select_databases
   plan_lost_instance_removals
-  plan_additions 'host-1'
-  if ((${#ADDITIONS[@]} == 0)); then exit_already_done; fi
+  if ((${#DELETIONS[@]} > 0)); then return; fi
+  plan_restorations
+  if [[ -n "${OPTIONS[--all]:-}" ]]; then candidates="${REGISTERED_HOSTS}"; fi
+  plan_additions "${candidates}"
+  if ((${#ADDITIONS[@]} + ${#RESTORATIONS[@]} == 0)); then exit_already_done; fi
+  require_paused_writes
 }
 
 apply() {
   local database title
-  for database in "${REMOVALS[@]}"; do
-    title=$(describe_removal "${database}")
-    step "5.2 ${title}" remove_database_hosts "${database}"
+  # Rarely: a database has no node left, and an option names it
+  if ((${#DELETIONS[@]} > 0)); then
+    step "5.1 Save the database specs, without secrets, in ${RUN_DIR}/specs" save_database_specs
+    for database in "${DELETIONS[@]}"; do
+      title=$(describe_deletion "${database}")
+      step "5.2 ${title}" start_job delete_database "${database}"
+    done
+    step '5.2 Wait for the databases' wait_for_jobs
+    info 'Run this script again afterwards, to see and apply what is left'
+    return
+  fi
+  # Rarely: --restore-database was given
+  for database in "${RESTORATIONS[@]}"; do
+    title=$(describe_restoration "${database}")
+    step "8.3 ${title}" start_job restore_from_repository "${database}"
   done
   for database in "${ADDITIONS[@]}"; do
-    title=$(describe_addition "${database}" 'host-1')
-    step "8.3 ${title}" add_database_host "${database}" 'host-1'
+    title=$(describe_addition "${database}")
+    step "8.3 ${title}" start_job rebuild_database "${database}"
   done
-  step '8.3 Verify every database' verify_databases
+  step '8.3 Wait for the databases' wait_for_jobs
+  if [[ -z "${OPTIONS['--no-verification']:-}" ]]; then step '8.3 Verify every database' verify_databases; fi
 }
 
 # ---- functions
@@ -102,6 +206,80 @@ api_request() {
 api_get() {
   local path="$1"
   api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_get /v1/hosts | jq -nce 'input.hosts | arrays' 2>/dev/null; }
+
+# Sets HOST_ENTRIES, for is_registered and get_host_field.
+load_host_entries() {
+  if ! HOST_ENTRIES=$(get_host_entries); then
+    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
 }
 
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
@@ -141,13 +319,20 @@ get_existing_parent() {
   printf '%s\n' "${path:-/}"
 }
 
-# Writes standard input to a file, which appears complete or not at all, even across a power cut.
-write_file() {
-  local path="$1"
-  cat >"${path}.new"
-  sync -- "${path}.new"
-  mv -T -- "${path}.new" "${path}"
-  sync -- "${path%/*}"
+# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
+    run mv -T -- "${name}" "${target}/${name}"
+  done
 }
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
@@ -183,7 +368,7 @@ get_key_root() {
 get_stored_value() {
   local key="$1"
   local root
-  root=$(get_key_root) || return
+  root="${KEY_ROOT-$(get_key_root)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
@@ -214,8 +399,13 @@ is_listed() {
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
+  require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
   fi
@@ -253,6 +443,13 @@ has_address() {
   return 1
 }
 
+# Prints a URL with another address in it.
+get_url_at() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
 # Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
 is_listening() {
   local endpoint="${1#*://}" seconds="${2:-3}"
@@ -261,11 +458,54 @@ is_listening() {
   timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
 }
 
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening() (
+  local seconds="$1"
+  local endpoint
+  for endpoint in "${@:2}"; do
+    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
+  done
+  wait
+)
+
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
+get_new_address() {
+  local host="$1"
+  local former="${ADDRESSES_OF["${host}"]:-}" current address
+  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
+    echo "${OPTIONS[--address]}"
+    return
+  fi
+  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
+    return 0
+  fi
+  current=$(get_host_field "${host}" '.peer_addresses[]?')
+  for address in ${current}; do
+    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+  done
+  echo "${current%%$'\n'*}"
+}
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each server that has moved.
+list_moved_servers() {
+  local host address
+  for host in "${SERVERS[@]}"; do
+    address=$(get_new_address "${host}")
+    if [[ -n "${address}" ]]; then echo "${host} ${ADDRESSES_OF["${host}"]%% *} ${address}"; fi
+  done
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -439,9 +679,12 @@ poll_until() {
 # Like poll_until, but exits when the time is up.
 wait_for() {
   local limit="$1" subject="$2"
-  if ! poll_until "$@"; then
-    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
-  fi
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
@@ -488,6 +731,31 @@ require_commands() {
   done
 }
 
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
   api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
@@ -520,12 +788,18 @@ list_lost_instances() {
     done
 }
 
+# Prints a database's tasks as a JSON array, oldest first, or fails.
+get_database_tasks() {
+  local database="$1"
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+}
+
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
 # only the task history tells them apart. An update starts every instance again.
 list_stopped_instances() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nr '
-    reduce (input.tasks // [] | sort_by(.task_id)[] | select(.status == "completed")) as $task ([];
+  get_database_tasks "${database}" | jq -nr '
+    reduce (input[] | select(.status == "completed")) as $task ([];
       if $task.type == "stop_instance" then . + [$task.instance_id]
       elif $task.type == "start_instance" then . - [$task.instance_id]
       elif $task.type | IN("create", "update") then []
@@ -534,9 +808,12 @@ list_stopped_instances() {
 }
 
 # Prints what earlier scripts recorded about a database, or an empty record:
-#   hosts    for each removed host, the nodes and services before the removal, and the most complete survivor
-#   voters   the etcd members at the last update, which are the only ones in patroni.yaml
-#   deleted  the complete spec of a database that had no node left, from the moment its deletion began
+#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
+#   voters          the etcd members at the last update, which are the only ones in patroni.yaml
+#   moved           the servers whose new addresses that update has put into patroni.yaml
+#   update          the update that these scripts have sent, until it has succeeded
+#   first_backups   the nodes that have a new backup repository, and no backup in it yet
+#   deleted         the complete spec of a database that had no node left, from the moment its deletion began
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
   local database="$1" database_file="$2"
@@ -545,39 +822,50 @@ get_removal_record() {
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
 
-# Stores the record that is on standard input.
-put_removal_record() {
-  local database="$1"
-  run etcdctl_timed put "plan-recovery/removed/${database}"
+# Applies a jq program to a database's record, in memory and in etcd.
+edit_removal_record() {
+  local database="$1" jq_arguments=("${@:2}")
+  local directory record
+  directory=$(get_database_directory "${database}")
+  record=$(jq -c "${jq_arguments[@]}" "${directory}/record.json")
+  # Change: etcdctl put plan-recovery/removed/${database}
+  run etcdctl_timed put "plan-recovery/removed/${database}" <<<"${record}"
+  echo "${record}" >"${directory}/record.json"
 }
 
-# Prints the directory in memory where load_databases keeps a database's files.
+# Prints the directory in memory where load_database keeps a database's files. It is also the SCRATCH of its job.
 get_database_directory() {
   local database="$1"
-  echo "${SCRATCH}/databases/${database}"
+  echo "${SCRATCH%%/databases/*}/databases/${database}"
 }
 
-# Sets DATABASES to all ids, and writes these files to each database's directory:
+# Sets DATABASES to all ids, HOST_ENTRIES and KEY_ROOT, and loads each database.
+load_databases() {
+  local ids database
+  ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  mapfile -t DATABASES < <(printf '%s' "${ids}")
+  load_host_entries
+  KEY_ROOT=$(get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+  for database in "${DATABASES[@]}"; do load_database "${database}"; done
+}
+
+# Writes these files to the database's directory:
+#   stored.json     the spec in etcd
 #   database.json   the API's response
 #   request.json    an update request that changes nothing
 #   record.json     the removal record
-load_databases() {
-  local ids database directory
-  ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  mapfile -t DATABASES < <(printf '%s' "${ids}")
-  api_get /v1/hosts >"${SCRATCH}/hosts.json" \
-    || die 75 "could not list the hosts at ${RECOVERY_API}" 'run this script again'
-  for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
-    mkdir -p -- "${directory}"
-    get_database "${database}" >"${directory}/database.json" \
-      || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
-    get_stored_value "/database_specs/${database}" \
-      | build_update_request "${directory}/database.json" >"${directory}/request.json" \
-      || die_unreadable "${database}"
-    get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
-      || die_unreadable "${database}"
-  done
+load_database() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  mkdir -p -- "${directory}"
+  get_stored_value "/database_specs/${database}" >"${directory}/stored.json" || die_unreadable "${database}"
+  get_database "${database}" >"${directory}/database.json" \
+    || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
+  build_update_request "${directory}/database.json" <"${directory}/stored.json" >"${directory}/request.json" \
+    || die_unreadable "${database}"
+  get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
+    || die_unreadable "${database}"
 }
 
 die_unreadable() {
@@ -612,11 +900,11 @@ require_valid_update() {
   local directory down users
   directory=$(get_database_directory "${database}")
   down=$(jq -nr --arg removed "${removed_hosts}" '
-    input as $request | input as $database | input as {$hosts}
+    input as $request | input as $database | input as $hosts
     | [($request.spec | .nodes, .services | .[]?.host_ids[]),
       ($database | .instances, .service_instances | .[]?.host_id)]
     | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
-    | unique | join(",")' "${request_file}" "${directory}/database.json" "${SCRATCH}/hosts.json")
+    | unique | join(",")' "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
   if [[ -n "${down}" ]]; then
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
       "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
@@ -625,33 +913,6 @@ require_valid_update() {
     users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}")
     die 78 "database ${database} has a service without a database user" "add --connect-as USER: ${users}"
   fi
-}
-
-# An update can outlast the script, so its task is noted on disk and the next run waits for the same one.
-update_database() {
-  local database="$1" query="$2" request_file="$3"
-  local note_file="${RUN_DIR}/update-${database}" operation="${SELF##*/} ${query}" task='' noted_operation=''
-  if is_listed "${database}" "${OPTIONS[--release]:-}"; then
-    release_database "${database}"
-  elif [[ -s "${note_file}" ]]; then
-    read -r task noted_operation <"${note_file}"
-  fi
-  if [[ "${noted_operation}" != "${operation}" ]]; then
-    task=$(run_api_task POST "/v1/databases/${database}?${query}" "${request_file}")
-    run write_file "${note_file}" <<<"${task} ${operation}"
-  fi
-  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}"
-  run rm -- "${note_file}"
-  require_completed_task "the update of ${database}"
-}
-
-# No API call cancels an operation that waits for a lost host, but a failed database accepts a new one.
-release_database() {
-  local database="$1"
-  local entry root
-  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
-  root=$(get_key_root)
-  run etcdctl_timed put "${root}/databases/${database}" <<<"${entry}"
 }
 
 # Sends a request, and prints the id of the task that it starts, if any.
@@ -678,11 +939,15 @@ run_api_task() {
 }
 
 wait_for_task() {
-  local subject="$1" path="$2"
+  local subject="$1" path="$2" database="${3:-}"
+  local period remedy="cancel it with GET ${path}/cancel"
+  if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
   if ! poll_until "${DEADLINE_TASK}" "${subject}" finished probe_task "${path}" "${SCRATCH}/task.json"; then
     die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
-      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, add --release DATABASE"
+      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
   fi
+  period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
+  debug "The Control Plane ran ${subject} ${period}"
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.
@@ -703,6 +968,239 @@ probe_task() {
     || echo unknown
 }
 
+# Prints jq definitions that judge one node's instances. Each finding has a text and one of these kinds:
+#   problem      it is broken
+#   unknown      it could not be verified
+#   excused      it could not be verified, for a reason that the operator knows of
+# A finding with `repair` also means that rows may be missing, even after its cause has been fixed. One that
+# `is_final` is reported at once, because waiting could only hide it.
+get_instance_rules() {
+  # shellcheck disable=SC2016  # jq variables
+  echo '
+    def problem($text): {kind: "problem", $text};
+    def unknown($text): {kind: "unknown", $text};
+    def excused($text): {kind: "excused", $text};
+    def listed($ids): IN(.id; $ids / "\n" | .[]);
+
+    def judge_silence($has_primary):
+      if listed($quarantined) then problem("\(.id) is waiting for its data to be checked: run bash recover.sh on \(.host_id)")
+      elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
+      elif listed($failed) then excused("\(.id) had failed before the recovery")
+      elif listed($lost) and $has_primary then
+        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --writes-paused")
+      elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
+      elif .status | IN("available", "backing_up") then
+        unknown("could not query \(.id) from \($host): plan-recovery/log says why")
+      else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
+
+    def judge_replica($primary):
+      if .is_contained == false then
+        problem("\(.id) has commits that its primary \($primary.id) lacks: see Databases in the manual")
+        + {is_final: true, repair: "\(.id) had commits that its primary \($primary.id) lacked"}
+      elif IN(.id; $primary.state.replicas[]) | not then
+        problem("\(.id) does not stream from \($primary.id): check Patroni on \(.host_id)")
+      elif .has_caught_up == false then problem("\(.id) lacks the latest commits of \($primary.id): it may be catching up")
+      elif .is_contained and .has_caught_up then empty
+      else unknown("could not compare the commits of \(.id) and \($primary.id)") end;
+
+    def judge_archiving:
+      if .state.is_archiving | not then problem("\(.id) has backups, but its archive_command does not run pgBackRest")
+      elif .archived == false then problem("\(.id) cannot archive its WAL: check its Postgres log and its repository")
+      elif .archived then empty
+      else unknown("could not tell whether \(.id) archives its WAL") end;'
+}
+
+# Prints jq definitions that judge the replication between primaries.
+get_replication_rules() {
+  # shellcheck disable=SC2016  # jq variables
+  echo '
+    def judge_subscription($provider; $had_failed):
+      $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
+      | "replication from \($from) to \($to)" as $subject
+      | if all(., $provider; .state.has_spock) | not then problem("\($subject) is missing, because Spock is not installed")
+        elif .spock and $subscription == null then
+          if $had_failed then excused("\($subject) is missing") else problem("\($subject) is missing: update the database") end
+        elif .spock and .received and $provider.spock and $provider.sync_event | not then unknown("could not test \($subject)")
+        elif IN($subscription.slot; $provider.spock.slots[]) | not then
+          problem("\($subject) is down, because \($from) has no slot \($subscription.slot): see Databases in the manual")
+          + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
+        elif .spock.progress[$from].lsn > $provider.sync_event then
+          problem("\($to) is ahead of the WAL of \($from), and skips its changes: see Databases in the manual")
+          + {is_final: true, repair: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"}
+        elif .received[$from].lsn < $provider.first_sync_event then
+          problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
+        else {kind: "proven"} end;
+
+    # A table that is replicated anywhere must be in the same sets everywhere.
+    def judge_tables:
+      map(select(.spock)) | ([.[].spock.tables[]] | unique) as $all
+      | .[] | .node_name as $node | ($all - .spock.tables) | select(. != [])
+      | (.[:3] | map("\(.name) (\(.set))") | join(", ")) + (if length > 3 then " and \(length - 3) more" else "" end)
+      | problem("\($node) does not replicate \(.) as other nodes do: see spock.tables, and spock.repset_add_table")
+        + {repair: "other nodes may be missing rows of \($node), which did not replicate \(.)"};'
+}
+
+# Reads a database and then its evidence, and prints its row of the table. Each argument lists ids, one per line.
+assess_database() {
+  local failed_before="$1" stopped="$2" lost="$3" quarantined="$4" held="$5"
+  local rules
+  rules="$(get_instance_rules) $(get_replication_rules)"
+  # shellcheck disable=SC2016  # jq variables
+  jq -nc --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" \
+    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${rules}"'
+    def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
+    def texts($kind): map(select(.kind == $kind).text);
+
+    input | . as $database | input as $evidence
+    | [.instances[]? | {id, host_id, node_name, error, status: .state} + $evidence[.id]] as $instances
+    | ($instances | map(select(.state.is_primary))) as $primaries
+    | (.state == "failed" and listed($failed)) as $had_failed
+    | [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)
+      | judge_subscription($provider; $had_failed)] as $subscriptions
+    | [$instances[] | select(.state and (.state.is_primary | not)) | .node_name as $node
+      | first($primaries[] | select(.node_name == $node)) as $primary | [judge_replica($primary)]] as $replicas
+
+    | def judge_node:
+        .name as $node | ($instances | map(select(.node_name == $node))) as $members
+        | ($primaries | map(select(.node_name == $node))) as $own
+        | if {id: "\($database.id):\($node)"} | listed($held) then
+            problem("\($node) is held without a primary: run bash recover.sh, which says what it is waiting for")
+          elif $members == [] and $had_failed then empty
+          elif ($own | length) > 1 or ($own == [] and all($members[]; .state)) then
+            problem("\($node) has \($own | length) primaries: check patronictl list on its hosts")
+          elif $own == [] and any($members[]; .state) then unknown("no instance of \($node) that answers is a primary")
+          elif .backup_config // $database.spec.backup_config then $own[] | judge_archiving
+          else empty end;
+      # Since Control Plane 0.11, a stopped instance makes its database degraded.
+      def judge_status:
+        if $had_failed then excused("the database had failed before the recovery")
+        elif .state == "available" or (.state == "degraded" and any($instances[]; .state | not)) then
+          .service_instances[]? | select(.state != "running")
+          | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
+        else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
+
+    [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
+      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries | judge_tables)] as $findings
+    | (.spec.nodes | length) as $nodes
+    | {
+      id,
+      primaries: ($primaries | length | ratio($nodes)),
+      replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
+      replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
+      down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
+      problems: ($findings | texts("problem")),
+      unknowns: ($findings | texts("unknown")),
+      excuses: ($findings | texts("excused")),
+      is_final: any($findings[]; .is_final),
+      new_repairs: [$findings[].repair | values]
+    }'
+}
+
+has_node_outside() {
+  local database="$1" hosts="$2"
+  local directory remaining
+  directory=$(get_database_directory "${database}")
+  remaining=$(build_removal_request "${hosts}" <"${directory}/request.json" | jq '.spec.nodes | length') \
+    || die_unreadable "${database}"
+  [[ "${remaining}" != 0 ]]
+}
+
+is_being_deleted() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e 'has("deleted")' "${directory}/record.json" >/dev/null
+}
+
+is_deletion_confirmed() {
+  local database="$1"
+  is_listed "${database}" "${OPTIONS['--delete-database']:-},${OPTIONS['--restore-database']:-}"
+}
+
+require_consent_to_delete() {
+  local databases=("$@")
+  local database unconfirmed='' restorable='' lost='' choices=''
+  for database in "${databases[@]}"; do
+    if is_being_deleted "${database}"; then continue; fi
+    if has_backup_repository "${database}"; then
+      restorable+="${restorable:+,}${database}"
+    elif is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+      die 78 "database ${database} has no backup repository" "name it with --delete-database, not --restore-database"
+    else
+      warn "database ${database} has no backup repository: without those disks, its data is lost"
+      lost+="${lost:+,}${database}"
+    fi
+    if ! is_deletion_confirmed "${database}"; then unconfirmed+="${unconfirmed:+, }${database}"; fi
+  done
+  if [[ -z "${unconfirmed}" ]]; then return 0; fi
+  choices="${restorable:+ --restore-database ${restorable}}${lost:+ --delete-database ${lost}}"
+  die 78 "every node of ${unconfirmed} is on a host that is gone, or has no data on ${HOST}" \
+    "bring one of those hosts back, or mount the missing disk, if you can. Otherwise add${choices}"
+}
+
+describe_deletion() {
+  local database="$1"
+  if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+    echo "Delete database ${database}, which has no node left, so that it can be restored from its backups"
+  else
+    echo "Delete database ${database}, which has no node left"
+  fi
+}
+
+delete_database() {
+  local database="$1"
+  local directory hosts instances
+  directory=$(get_database_directory "${database}")
+  hosts=$(jq -r '[.spec.nodes[].host_ids[]] | join(",")' "${directory}/request.json")
+  hosts=$(select_lost_hosts "${hosts}")
+  require_hosts_down "${hosts}"
+  require_unchanged_spec "${database}"
+  if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then request_restoration "${database}"; fi
+  edit_removal_record "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
+  instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
+  revoke_logins "${instances}"
+  remove_database_services "${database}"
+  forget_instance_resources "${database}"
+  delete_database_entry "${database}"
+  if ! is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+    info "To create ${database} again, with restore_config if it has backups, see its spec in ${DATA_DIR}/${RUN_DIR}/specs"
+  fi
+}
+
+delete_database_entry() {
+  local database="$1"
+  local task
+  # Irreversible: DELETE ${RECOVERY_API}/v1/databases/${database}?force=true
+  task=$(run_api_task DELETE "/v1/databases/${database}?force=true")
+  wait_for "${DEADLINE_TASK}" "the deletion of ${database}" 'absent|failed' probe_database_state "${database}"
+  if [[ "${LAST_STATE}" == 'failed' ]]; then
+    die 1 "the deletion of ${database} failed" \
+      "see GET /v1/databases/${database}/tasks/${task} for the cause, then run this script again"
+  fi
+}
+
+# Leaves only the resources that can still be deleted: the network, the backup schedules, Patroni's keys in etcd, and
+# the monitors on hosts that are up. No directory is among them, so no data is deleted.
+forget_instance_resources() {
+  local database="$1"
+  local healthy stored
+  healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
+  stored=$(get_stored_value "/resource_state/${database}" | jq -c --argjson healthy "${healthy}" '
+    .state.resources |= with_entries(
+      if .key | startswith("monitor.") then .value |= with_entries(select(IN(.value.attributes.host_id; $healthy[])))
+      else select(.key | test("[.](network|job|patroni_cluster)$")) end)')
+  if [[ -z "${stored}" ]]; then return 0; fi
+  # Irreversible: etcdctl put <key root>/resource_state/${database} (bypasses the API, to drop the lost instances)
+  run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${stored}"
+}
+
+# Prints a database's state, absent or unknown.
+probe_database_state() {
+  local database="$1"
+  get_databases | jq -nr --arg id "${database}" 'input | map(select(.id == $id).state)[0] // "absent"' 2>/dev/null \
+    || echo unknown
+}
+
 # Prints the databases that are deployed but unknown to the Control Plane.
 list_unknown_databases() {
   local known deployed
@@ -711,12 +1209,16 @@ list_unknown_databases() {
   jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
 }
 
-# Prints the database id in each patroni.yaml that exists. Its scope is DATABASE:NODE.
-list_patroni_databases() {
-  local config_files=("$@")
+# Prints the database of each instance on this host. A scope is DATABASE:NODE.
+list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
+
+# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
+list_local_instances() {
   local file
-  for file in "${config_files[@]}"; do
-    if [[ -f "${file}" ]]; then sed -nE 's/^scope: "?([^:]+):.*/\1/p' -- "${file}"; fi
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}"
+    fi
   done
 }
 
@@ -728,37 +1230,122 @@ describe_created_database() {
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
 
-# The API cannot delete a database whose instances no longer exist, until its resource state stops listing them.
-print_deletion_commands() {
+# Succeeds if nothing is left of a database but its entry in the restored backup.
+is_deleted_since_backup() {
   local database="$1"
-  local key commands tls_options=''
-  key="$(get_key_root)/resource_state/${database}"
-  if ((${#API_TLS[@]} > 0)); then printf -v tls_options '%q ' "${API_TLS[@]}"; fi
-  commands=$(
-    cat <<EOF
-Only if database ${database} was deleted after the backup, run this as root to delete its entry again:
-    cd ${DATA_DIR@Q} && export PATH=${PATH@Q}
-    export ETCDCTL_ENDPOINTS=${ETCDCTL_ENDPOINTS@Q} ETCDCTL_CACERT=certificates/ca.crt
-    export ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key
-    export ETCDCTL_USER="\$(jq -r '.etcd_username + ":" + .etcd_password' generated.config.json)"
-    etcdctl get -w json ${key@Q} | jq -r '.kvs[0].value' | base64 -d | gzip -cdf |
-      jq -c '.state.resources |= with_entries(select(.key | test("^monitor|^scheduler|patroni_cluster")))' |
-      etcdctl put ${key@Q}
-    curl ${tls_options}-g -X DELETE '${RECOVERY_API}/v1/databases/${database}?force=true'
-EOF
-  )
-  info "${commands}"
+  local directory deployed stopped
+  directory=$(get_database_directory "${database}")
+  has_marker from-backup || return 1
+  jq -e '.instances // [] | all(.state == "stopped")' "${directory}/database.json" >/dev/null || return 1
+  deployed=$(list_deployed_databases) && stopped=$(list_stopped_instances "${database}") || return 1
+  [[ -z "${stopped}" ]] && ! is_listed "${database}" "${deployed}"
 }
 
-# Prints SQL that returns a node's position in each provider's WAL, as {PROVIDER: {lsn, committed_at}}.
-# spock.progress is written at most once a second, so the replication origin can be ahead of it.
+print_deletion_commands() {
+  local database="$1"
+  info "Only if database ${database} was deleted after the backup, run: bash recover.sh --delete-database ${database}"
+}
+
+# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
+get_instances() {
+  local root values value
+  root=$(get_key_root) || return
+  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
+    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# Prints SQL that returns the state of an instance:
+#   is_primary, timeline, position   where it is in its WAL
+#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
+#   is_replaying it has WAL left to apply, so it may hold more than it shows
+#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
+#   replicas     the instances that stream from it
+get_state_query() {
+  echo "WITH xids AS (
+      SELECT n, (n % 4294967296)::text AS id
+      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(next - 100000, next - 1) AS n
+      WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
+    commits AS (
+      SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
+    latest AS (
+      (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
+    SELECT jsonb_build_object(
+      'is_primary', NOT pg_is_in_recovery(),
+      'timeline', timeline,
+      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+      'history', encode(sha256(pg_read_binary_file(
+        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
+      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
+        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
+      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
+      'has_spock', EXISTS (SELECT FROM pg_extension WHERE extname = 'spock'),
+      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
+    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline"
+}
+
+# Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
+ask_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local answer
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${SCRATCH}/error" </dev/null) \
+    && jq -nc input <<<"${answer}" 2>/dev/null; then
+    return 0
+  fi
+  debug "could not query ${instance}: $(<"${SCRATCH}/error")"
+  echo null
+}
+
+get_instance_state() {
+  local database="$1" instance="$2" database_name="$3"
+  local sql
+  sql=$(get_state_query)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
+}
+
+# Prints true if an instance has the commits of another, false if it lacks one, or null if that cannot be told.
+# Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
+probe_commits() {
+  local database="$1" instance="$2" commits="$3"
+  if [[ "${commits}" == 'null' ]]; then
+    echo null
+    return
+  fi
+  ask_instance "${database}" "${instance}" postgres "SELECT to_jsonb(bool_and(
+      extract(epoch FROM pg_xact_commit_timestamp(key::xid))::text IS NOT DISTINCT FROM value))
+    FROM jsonb_each_text('${commits}')"
+}
+
+# Prints SQL that returns what a node has received from each provider, as {PROVIDER: {...}}:
+#   lsn            the position in the provider's WAL. Spock 6 has renamed its column
+#   committed_at   the last commit according to spock.progress, which can miss the final second
+#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
 get_progress_query() {
-  echo "SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
-      'lsn', greatest(p.remote_lsn, o.remote_lsn) - '0/0', 'committed_at', p.remote_commit_ts))
+  echo "WITH applied AS (
+      SELECT c.roident, max(c.timestamp) AS at
+      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(greatest(next - 100000, 3), next) AS id,
+        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+      WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
+    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
+      'lsn', greatest(coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn, o.remote_lsn)
+        - '0/0',
+      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text))
     FROM spock.subscription s
     JOIN spock.node n ON n.node_id = s.sub_origin
     LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
-    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name"
+    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
+    LEFT JOIN applied a ON a.roident = n.node_id"
 }
 
 # A single timeout must not lead to the advice to accept divergence.
@@ -797,7 +1384,9 @@ compare_progress() {
     def compare($lost):
       map({node} + .progress[$lost]) | (map(.lsn) | max) as $highest
       | map(select(.lsn == null)) as $unknown
-      | map(select(.lsn == $highest)) as $complete
+      # Sync events and transactions without replicated rows move the position too.
+      | [.[] | select(.lsn == $highest).last_applied | values] as $last_applied
+      | map(select(.lsn == $highest or IN(.last_applied; $last_applied[]))) as $complete
       | if $unknown != [] then
           {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
         elif $complete != . then
@@ -832,18 +1421,11 @@ compare_survivors() {
   mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
   lost_nodes=$(get_dropped_nodes "${directory}")
 
-  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)) || is_without_spock "${directory}/status.json"; then
+  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
     jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: []}'
   else
     get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" | compare_progress "${lost_nodes}"
   fi >"${directory}/comparison.json"
-}
-
-# Succeeds if a healthy instance reports no Spock, which is optional since Control Plane 1.0.
-is_without_spock() {
-  local database_file="$1"
-  jq -e '[.instances[]?] | any(.postgres.version and (.error // "") == "") and all(.spock.version == null)' \
-    "${database_file}" >/dev/null
 }
 
 # Reports every difference between survivors, and exits unless the operator has accepted all of them.
@@ -868,6 +1450,138 @@ missing rows from the most complete node with pgEdge ACE (table-diff, then table
   fi
 }
 
+# Prints the evidence about a database, given the API's description of it, as {ID: {SUBJECT: ANSWER}}:
+#   state          see get_state_query
+#   spock          of a primary: see get_spock_query
+#   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
+#   received       of a primary: how far it has got in the WAL of each other node since
+#   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
+#   has_caught_up  of a replica: whether it has the primary's commits
+#   is_contained   of a replica: whether the primary has its latest commits
+collect_evidence() {
+  local database_file="$1"
+  local database name instances primaries instance
+  database=$(jq -r .id "${database_file}")
+  : >>"${SCRATCH}/evidence-${database}"
+  name=$(jq -r .spec.database_name "${database_file}")
+  instances=$(jq -r '.instances[]?.id' "${database_file}")
+  for instance in ${instances}; do
+    get_instance_state "${database}" "${instance}" "${name}" \
+      | add_evidence "${database}" "${instance}" state
+  done
+  primaries=$(get_evidence "${database}" | jq -r 'to_entries[] | select(.value.state.is_primary).key')
+  if jq -e '.spec.nodes | length > 1' "${database_file}" >/dev/null; then
+    collect_replication_evidence "${database}" "${name}" "${primaries}"
+  fi
+  collect_replica_evidence "${database_file}"
+  collect_archive_evidence "${database_file}"
+  get_evidence "${database}"
+}
+
+add_evidence() {
+  local database="$1" instance="$2" subject="$3"
+  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' >>"${SCRATCH}/evidence-${database}"
+}
+
+# A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
+# because on a busy database the others never reach the newest.
+get_evidence() {
+  local database="$1"
+  jq -sc 'reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
+    | .[$key].first_sync_event //= $value.sync_event
+    | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' \
+    "${SCRATCH}/evidence-${database}"
+}
+
+# Prints SQL that returns a node's replicated tables with their sets, its subscriptions with the slot that each needs on
+# its provider, its own usable slots, and its progress.
+get_spock_query() {
+  local progress
+  progress=$(get_progress_query)
+  echo "SELECT jsonb_build_object(
+    'tables', ARRAY(SELECT jsonb_build_object('name', format('%I.%I', nspname, relname), 'set', set_name)
+      FROM spock.tables WHERE set_name IS NOT NULL),
+    'subscriptions', (SELECT jsonb_object_agg(node_name, jsonb_build_object('slot', sub_slot_name))
+      FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
+    'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+    'progress', (${progress}))"
+}
+
+# Each node sends a sync event, which writes no user data, and every other node must get past it. Their positions are
+# read first, because one that is ahead of its provider would pass without receiving anything.
+collect_replication_evidence() {
+  local database="$1" name="$2" primaries="$3"
+  local instance sql
+  sql=$(get_spock_query)
+  for instance in ${primaries}; do
+    ask_instance "${database}" "${instance}" "${name}" "${sql}" \
+      | add_evidence "${database}" "${instance}" spock
+  done
+  for instance in ${primaries}; do
+    ask_instance "${database}" "${instance}" "${name}" "SELECT spock.sync_event() - '0/0'" \
+      | add_evidence "${database}" "${instance}" sync_event
+  done
+  sql=$(get_progress_query)
+  for instance in ${primaries}; do
+    ask_instance "${database}" "${instance}" "${name}" "${sql}" \
+      | add_evidence "${database}" "${instance}" received
+  done
+}
+
+# A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
+collect_replica_evidence() {
+  local database_file="$1"
+  local database pairs primary replica primary_commits replica_commits
+  database=$(jq -r .id "${database_file}")
+  pairs=$(get_evidence "${database}" | jq -r --slurpfile database "${database_file}" '. as $evidence
+    | $database[0].instances // [] | map(. + $evidence[.id] | select(.state | objects)) | group_by(.node_name)[]
+    | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
+    | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"')
+  if [[ -z "${pairs}" ]]; then return 0; fi
+  while read -r primary replica primary_commits replica_commits; do
+    probe_commits "${database}" "${replica}" "${primary_commits}" \
+      | add_evidence "${database}" "${replica}" has_caught_up
+    probe_commits "${database}" "${primary}" "${replica_commits}" \
+      | add_evidence "${database}" "${replica}" is_contained
+  done <<<"${pairs}"
+}
+
+# The archiver's counters say nothing on an idle database, so each primary closes a WAL segment and waits for it.
+collect_archive_evidence() {
+  local database_file="$1"
+  local database primaries instance
+  database=$(jq -r .id "${database_file}")
+  primaries=$(get_evidence "${database}" \
+    | jq -r 'to_entries[] | select(.value.state | .is_primary and .is_archiving).key')
+  for instance in ${primaries}; do
+    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived
+  done
+}
+
+# Prints true, false or null.
+prove_archiving() {
+  local database="$1" instance="$2"
+  local segment
+  segment=$(ask_instance "${database}" "${instance}" postgres 'SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))')
+  if [[ "${segment}" == 'null' ]]; then
+    echo null
+    return
+  fi
+  poll_until "${DEADLINE_ETCD}" "${instance} to archive its WAL" 'true' ask_instance "${database}" "${instance}" postgres \
+    "SELECT to_jsonb(NOT EXISTS (SELECT FROM pg_ls_archive_statusdir()
+      WHERE name LIKE '%.ready' AND name <= '${segment//\"/}.ready'))" || true
+  echo "${LAST_STATE}"
+}
+
+# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
+get_quarantined_instances() {
+  local records
+  records=$(get_keys_below plan-recovery/quarantine/) || return
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+    | select($record and $record.created_at == .created_at) | . + $record'
+}
+
 require_host_joined() {
   local host="$1"
   local state
@@ -878,55 +1592,119 @@ require_host_joined() {
   wait_for "${DEADLINE_API}" "${host} to be up" up probe_host_entry "${host}"
 }
 
-# Sets REMOVALS to the databases whose instances were on this host's previous disk. The Control Plane still
-# lists these instances, and only rebuilds them after they have been removed.
+# The Control Plane still lists the instances that were on this host's previous disk, and only rebuilds them after they
+# have been removed. Sets REMOVALS to their databases, and DELETIONS to those that have nothing else.
 plan_lost_instance_removals() {
-  local database directory lost record
-  REMOVALS=()
+  local database directory lost
+  REMOVALS=() DELETIONS=()
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")
     lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
-    if [[ -z "${lost}" ]]; then continue; fi
-    if jq -e --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
+    if [[ -n "${lost}" ]]; then require_all_instances_lost "${database}" "${lost}"; fi
+    if is_being_deleted "${database}" || { [[ -n "${lost}" ]] && ! has_node_outside "${database}" "${HOST}"; } \
+      || { is_deletion_confirmed "${database}" && is_deleted_since_backup "${database}"; }; then
+      DELETIONS+=("${database}")
+    elif [[ -z "${lost}" ]]; then
+      continue
+    elif jq -e --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
       "${directory}/database.json" >/dev/null; then
       warn "skipping database ${database}: no other host has a running instance to copy from"
-      continue
+    else
+      plan_removal "${database}" "${HOST}" 'run recover.sh --gone'
+      wait_for_primaries "${database}"
+      REMOVALS+=("${database}")
     fi
-    require_all_instances_lost "${database}" "${lost}"
-    plan_removal "${database}" "${HOST}" 'run recover.sh --gone'
-    REMOVALS+=("${database}")
   done
+  require_consent_to_delete "${DELETIONS[@]}"
+  if ((${#DELETIONS[@]} > 0)); then return 0; fi
   require_equal_survivors "${REMOVALS[@]}"
   for database in "${REMOVALS[@]}"; do
     directory=$(get_database_directory "${database}")
-    record=$(build_removal_record "${directory}")
-    echo "${record}" >"${directory}/record.json"
+    plan_removal_record "${directory}"
   done
 }
 
-# Sets ADDITIONS to the databases that the host was removed from, or whose Patroni is missing an etcd member,
-# and writes addition.json for each.
+# Sets ADDITIONS to the databases that get one of the candidate hosts back, whose Patroni is missing an etcd member, or
+# that are waiting for a first backup.
 plan_additions() {
-  local host="$1"
-  local voters database directory base_file copied=''
+  local candidates="$1"
+  local voters database directory
   voters=$(get_voters)
-  ADDITIONS=()
   for database in "${DATABASES[@]}"; do
+    if is_one_of "${database}" "${RESTORATIONS[@]}"; then continue; fi
     directory=$(get_database_directory "${database}")
-    jq -e --arg host "${host}" --arg voters "${voters}" \
-      '.hosts[$host] or (.voters and $voters / "\n" - .voters != [])' \
-      "${directory}/record.json" >/dev/null || continue
-    base_file="${directory}/removal.json"
-    if [[ ! -e "${base_file}" ]]; then base_file="${directory}/request.json"; fi
-    build_addition_request "${host}" "${directory}/record.json" <"${base_file}" >"${directory}/addition.json"
-    require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
-    if jq -e 'any(.spec.nodes[]; has("source_node"))' "${directory}/addition.json" >/dev/null; then
-      require_source_node "${database}" "${directory}/addition.json"
-      copied+="${copied:+, }${database}"
+    plan_addition "${database}" "${candidates}" "${voters}"
+    if [[ -e "${directory}/addition.json" ]] || jq -e '.first_backups[0]' "${directory}/record.json" >/dev/null; then
+      ADDITIONS+=("${database}")
     fi
-    ADDITIONS+=("${database}")
   done
+}
 
+# Writes added-hosts and addition.json if the database needs an update. All of its hosts return in one.
+plan_addition() {
+  local database="$1" candidates="$2" voters="$3"
+  local directory hosts base_file
+  directory=$(get_database_directory "${database}")
+  hosts=$(jq -r --arg candidates "${candidates}" \
+    '.hosts | keys | map(select(IN($candidates / "\n" | .[]))) | join(",")' "${directory}/record.json")
+  if [[ -z "${hosts}" ]] && ! has_outdated_etcd_members "${database}" "${voters}"; then return 0; fi
+  echo "${hosts}" >"${directory}/added-hosts"
+  plan_withdrawal "${database}"
+  base_file=$(get_addition_base "${directory}")
+  build_addition_request "${hosts}" "${directory}/record.json" <"${base_file}" \
+    | assign_new_repositories >"${directory}/addition.json"
+  require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
+  if has_nodes_to_copy "${database}"; then require_source_node "${database}" "${directory}/addition.json"; fi
+}
+
+has_outdated_etcd_members() {
+  local database="$1" voters="$2"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e --arg voters "${voters}" --arg moved "${MOVED_SERVERS}" \
+    '(.voters and $voters / "\n" - .voters != []) or $moved / "\n" - (.moved // []) != []' \
+    "${directory}/record.json" >/dev/null
+}
+
+# Prints the file with the spec that is in force by the time that hosts are added.
+get_addition_base() {
+  local directory="$1"
+  local file
+  for file in "${directory}"/{withdrawal,removal,request}.json; do
+    if [[ -e "${file}" ]]; then break; fi
+  done
+  echo "${file}"
+}
+
+# The Control Plane cannot finish a node whose addition has failed, and may not repeat its copy. So withdrawal.json takes
+# the hosts of that attempt out again.
+plan_withdrawal() {
+  local database="$1"
+  local directory update hosts
+  directory=$(get_database_directory "${database}")
+  update=$(get_noted_update "${database}") || die_unreadable "${database}"
+  hosts=$(jq -r --argjson update "${update:-null}" '
+    select(.update.kind == "withdrawal" or ($update | .kind == "addition" and .outcome == "failed"))
+    | .hosts | with_entries(select(.value.is_being_added)) | keys | join(",")' "${directory}/record.json")
+  if [[ -z "${hosts}" ]]; then return 0; fi
+  build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/withdrawal.json"
+}
+
+has_nodes_to_copy() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e 'any(.spec.nodes[]; has("source_node"))' "${directory}/addition.json" >/dev/null 2>&1
+}
+
+require_paused_writes() {
+  local database copied=''
+  for database in "${ADDITIONS[@]}"; do
+    if has_nodes_to_copy "${database}"; then copied+="${copied:+, }${database}"; fi
+  done
+  for database in "${RESTORATIONS[@]}"; do
+    if has_nodes_to_follow "${database}"; then copied+="${copied:+, }${database}"; fi
+  done
   if [[ -z "${copied}" ]]; then return 0; fi
   warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"
   if [[ -z "${OPTIONS['--writes-paused']:-}" ]]; then
@@ -935,27 +1713,30 @@ plan_additions() {
   fi
 }
 
-# Adds the host to the request on standard input wherever the removal record had it. Everything else in the
+# Adds the hosts to the request on standard input wherever the removal record had them. Everything else in the
 # current spec is kept. A node that has no other host is copied from a source node.
 build_addition_request() {
-  local host="$1" record_file="$2"
-  jq -c --arg host "${host}" --slurpfile record "${record_file}" --arg chosen "${OPTIONS['--source-node']:-}" '
-    def add_host($saved; key):
+  local hosts="$1" record_file="$2"
+  jq -c --arg hosts "${hosts}" --slurpfile record "${record_file}" --arg chosen "${OPTIONS['--source-node']:-}" '
+    def add_host($host; $saved; key):
       reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
         if any(.[]?; key == ($item | key)) then
-          map(if key == ($item | key) then .host_ids |= . - [$host] + [$host] else . end)
+          map(if key == ($item | key) then .host_ids |= . + ([$host] - .) else . end)
         else . + [$item | .host_ids = [$host]] end);
 
-    $record[0].hosts[$host] as $saved
-    | .spec.nodes |= add_host($saved.nodes; .name)
-    | .spec.services |= add_host($saved.services; .service_id)
-    | [.spec.nodes[].name] as $nodes
-    | [.spec.nodes[] | select(.host_ids == [$host]).name | select(IN($saved.nodes[]?.name))] as $new
-    | (if $chosen != "" then $chosen else $saved.source_node end) as $source
+    [.spec.nodes[].name] as $existing
+    | [$hosts / "," | .[] | {host: .} + $record[0].hosts[.]] as $entries
+    | reduce $entries[] as {$host, $nodes, $services} (.;
+      .spec.nodes |= add_host($host; $nodes; .name) | .spec.services |= add_host($host; $services; .service_id))
+    | [.spec.nodes[].name] as $nodes | ($nodes - $existing) as $new
+    # Hosts that were removed at different times may name different survivors.
+    | ([$entries[].source_node | select(. == null or IN($existing[]))] | unique) as $recorded
+    | (if $chosen != "" then $chosen elif $existing[1] == null then $existing[0]
+      elif $recorded[1] == null then $recorded[0] else null end) as $source
     | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config))
     # A new node would inherit this setting and start from an old backup.
     | if $new != [] then del(.spec.restore_config) else . end
-    | reduce ($saved.services[]? | select(.database_connection.target_nodes)) as $service (.;
+    | reduce ($entries[].services[]? | select(.database_connection.target_nodes)) as $service (.;
       (.spec.services[]? | select(.service_id == $service.service_id).database_connection.target_nodes) |= (
         (. // []) | . + ($service.database_connection.target_nodes - . | map(select(IN($new[]))))
         | map(select(IN($nodes[])))))'
@@ -980,6 +1761,7 @@ select_databases() {
   if [[ -z "${named}" ]]; then return 0; fi
   for database in ${named//,/ }; do
     if ! is_one_of "${database}" "${DATABASES[@]}"; then
+      if is_listed "${database}" "$(list_requested_restorations)"; then continue; fi
       die 64 "there is no database ${database}" "choose from: ${DATABASES[*]}"
     fi
     if ! is_one_of "${database}" "${selected[@]}"; then selected+=("${database}"); fi
@@ -988,36 +1770,141 @@ select_databases() {
 }
 
 describe_addition() {
-  local database="$1" host="$2"
-  local directory
+  local database="$1"
+  local directory hosts
   directory=$(get_database_directory "${database}")
-  jq -nr --arg database "${database}" --arg host "${host}" '
-    if input.hosts[$host] then
-      [input.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $host))
-        | if .service_id then "service \(.service_id)"
-          elif .source_node then "node \(.name), copied from \(.source_node)"
-          else "a replica of \(.name)" end]
-      | "Add \($host) to database \($database): \(join("; "))"
-    else "Update the etcd members in the Patroni configuration of database \($database)" end' \
-    "${directory}/record.json" "${directory}/addition.json"
+  if [[ ! -e "${directory}/addition.json" ]]; then
+    echo "Take the first backups of database ${database}"
+    return
+  fi
+  hosts=$(<"${directory}/added-hosts")
+  if [[ -e "${directory}/removal.json" ]]; then printf '%s. ' "$(describe_removal "${database}")"; fi
+  if [[ -e "${directory}/withdrawal.json" ]]; then printf 'Delete what the failed attempt has added. '; fi
+  jq -r --arg database "${database}" --arg hosts "${hosts}" '
+    ($hosts / ",") as $hosts
+    | [.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $hosts[]))
+      | if .service_id then "service \(.service_id)"
+        elif has("source_node") | not then "a replica of \(.name)"
+        else "node \(.name), copied from \(.source_node)"
+          + if .backup_config.repositories[0] then ", with a new backup repository" else "" end end] as $parts
+    | if $hosts == [] then "Update the etcd members in the Patroni configuration of database \($database)"
+      else "Add \($hosts | join(", ")) to database \($database): \($parts | join("; "))" end' \
+    "${directory}/addition.json"
 }
 
-add_database_host() {
-  local database="$1" host="$2"
-  local directory voters record
+rebuild_database() {
+  local database="$1"
+  local directory
   directory=$(get_database_directory "${database}")
-  voters=$(get_voters)
-  # The Control Plane may not repeat the copy for a node that a failed update has already created.
-  if jq -e --arg host "${host}" --arg released "${OPTIONS[--release]:-}" \
-    '(.state == "failed" or IN(.id; $released / "," | .[])) and any(.spec.nodes[]; .host_ids == [$host])' \
-    "${directory}/database.json" >/dev/null && [[ ! -e "${directory}/removal.json" ]]; then
-    add_repair_note "${database}" "an earlier attempt to add ${host} did not finish, so its copy may be incomplete"
+  # Rarely: the recovery host is a new machine
+  if [[ -e "${directory}/removal.json" ]]; then remove_database_hosts "${database}"; fi
+  # Rarely: an earlier attempt has failed
+  if [[ -e "${directory}/withdrawal.json" ]]; then
+    # Irreversible: POST ${RECOVERY_API}/v1/databases/${database} (deletes the half-added instances)
+    update_database "${database}" withdrawal ''
+    edit_removal_record "${database}" 'del(.update)'
   fi
+  if [[ -e "${directory}/addition.json" ]]; then add_database_hosts "${database}"; fi
+  # When: the database has backups
+  take_first_backups "${database}"
+}
+
+add_database_hosts() {
+  local database="$1"
+  local directory hosts voters base_file added
+  directory=$(get_database_directory "${database}")
+  hosts=$(<"${directory}/added-hosts")
+  voters=$(get_voters)
+  base_file=$(get_addition_base "${directory}")
+  # A host that somebody else has put back must survive a withdrawal.
+  added=$(jq -r --arg hosts "${hosts}" '$hosts / "," - [.spec | .nodes, .services | .[]?.host_ids[]] | join(",")' \
+    "${base_file}")
+  if [[ "${added}" != "${hosts}" ]] && jq -e '.state == "failed"' "${directory}/database.json" >/dev/null; then
+    add_repair_note "${database}" "an earlier attempt to add ${hosts} did not finish, so its copy may be incomplete"
+  fi
+  edit_removal_record "${database}" --slurpfile request "${directory}/addition.json" \
+    --arg added "${added}" '.hosts[$added / "," | .[]].is_being_added = true
+    | .first_backups += [$request[0].spec.nodes[] | select(.source_node and .backup_config.repositories[0]).name]'
   # Without force_update, instances whose spec is unchanged keep their old list of etcd members.
-  update_database "${database}" force_update=true "${directory}/addition.json"
-  record=$(jq -c --arg host "${host}" --arg voters "${voters}" 'del(.hosts[$host]) | .voters = $voters / "\n"' \
-    "${directory}/record.json")
-  put_removal_record "${database}" <<<"${record}"
+  # Change: POST ${RECOVERY_API}/v1/databases/${database}?force_update=true
+  update_database "${database}" addition force_update=true
+  report_reset_services "${database}" "${hosts}"
+  edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVED_SERVERS}" \
+    'del(.update, .hosts[$hosts / "," | .[]]) | .voters = $voters / "\n" | .moved = $moved / "\n"'
+}
+
+# An MCP server keeps its tokens and users on its host's disk, and the API takes new ones only for a new service.
+report_reset_services() {
+  local database="$1" hosts="$2"
+  local directory services
+  directory=$(get_database_directory "${database}")
+  services=$(jq -r --arg hosts "${hosts}" '[.spec.services[]? | select(.service_type == "mcp")
+    | "\(.service_id) on \(.host_ids[] | select(IN($hosts / "," | .[])))"] | join(", ")' "${directory}/addition.json")
+  if [[ -n "${services}" ]]; then
+    warn "database ${database}: service ${services} has lost its tokens and users. Create them again"
+  fi
+}
+
+# Prints what host removals have left to do for a database, one item per line.
+list_missing_redundancy() {
+  local database="$1" database_file="$2" voters="$3"
+  local retired
+  retired=$(etcdctl_timed get --prefix --keys-only plan-recovery/retired/) || return
+  get_removal_record "${database}" "${database_file}" \
+    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg retired "${retired}" '
+      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
+      | (($removed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
+          | "\(.) was removed: once it has joined again, run bash recover.sh here"),
+        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
+          | "Patroni does not know etcd member \(.): run bash recover.sh here"),
+        (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
+          | "\(.) has no backup yet: run bash recover.sh here")'
+}
+
+# The API also removes a host that is running, so this is checked here: at first, and again before each removal.
+require_hosts_down() {
+  local hosts="$1"
+  local host states fix='run bash recover.sh there. To remove it anyway, stop its Control Plane first'
+  # A host that is off only shows by a timeout, so all are probed at once.
+  states=$(
+    for host in ${hosts//,/ }; do echo "${host}=$(probe_lost_host "${host}")" & done
+    wait
+  )
+  for host in ${hosts//,/ }; do
+    if ! is_listed "${host}=closed" "${states}"; then
+      if ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" 'closed|serving|uninitialized' \
+        probe_lost_host "${host}"; then
+        die 75 "${host} is still listening on ${LAST_STATE}" "${fix}"
+      elif [[ "${LAST_STATE}" == 'serving' ]]; then
+        die 78 "${host} is running and serves a cluster" "${fix}"
+      fi
+    fi
+    # A host stays healthy in the API for 30 s after it stops.
+    wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" 'down|absent' probe_host_entry "${host}"
+  done
+}
+
+# Prints closed, serving, uninitialized (which is its replacement), or the endpoints that accept connections.
+# A host that the inventory lacks is probed at the addresses in its entry, on this host's ports.
+probe_lost_host() {
+  local host="$1"
+  local api_url="${API_URL_OF["${host}"]:-${API_URL}}" addresses address url listening state
+  local -a endpoints=()
+  addresses="${ADDRESSES_OF["${host}"]:-$(get_host_field "${host}" '.peer_addresses[]?')}"
+  addresses+=" $(get_new_address "${host}")"
+  for address in ${addresses}; do
+    for url in "${api_url}" "${PEER_URL_OF["${host}"]:-${PEER_URL}}" ${CLIENT_URL_OF["${host}"]:-}; do
+      endpoints+=("$(get_url_at "${url}" "${address}")")
+    done
+  done
+  listening=$(get_listening 1.3 "${endpoints[@]}") # allows for one lost packet
+  for address in ${addresses}; do
+    url=$(get_url_at "${api_url}" "${address}")
+    if is_listed "${url}" "${listening}" && state=$(probe_api "${url}") && [[ "${state}" != 'unknown' ]]; then
+      listening="${state}"
+    fi
+  done
+  echo "${listening:-closed}"
 }
 
 # Prints up, down, absent or unknown.
@@ -1027,6 +1914,14 @@ probe_host_entry() {
     input.hosts | map(select(.id == $host).status.state)
     | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' 2>/dev/null \
     || echo unknown
+}
+
+# Prints those of the named hosts that the cluster lists as down. A named host that is up stays.
+select_lost_hosts() {
+  local named_hosts="$1"
+  jq -r --arg named "${named_hosts}" '
+    $named / "," - [""] - map(select(.status.state | IN("unreachable", "unknown") | not).id) | unique | join(",")' \
+    <<<"${HOST_ENTRIES}"
 }
 
 # A host can only leave a database as a whole, which must not cost it an instance that still has its data.
@@ -1046,20 +1941,24 @@ require_all_instances_lost() {
 # update, because an update for one would wait forever for the others.
 plan_removal() {
   local database="$1" hosts="$2" fix_for_lost_host="$3"
-  local directory state
+  local directory
   directory=$(get_database_directory "${database}")
-  if ! jq -e 'any(.hosts[]; has("etcd_mode"))' "${SCRATCH}/hosts.json" >/dev/null; then
+  if ! jq -e 'any(has("etcd_mode"))' <<<"${HOST_ENTRIES}" >/dev/null; then
     die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
       'upgrade the Control Plane first'
   fi
   echo "${hosts}" >"${directory}/removed-hosts"
   build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/removal.json"
   require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
+}
 
-  # Promoting a replica takes about a minute, and an update fails until then. A failed database may never
-  # get a primary, so its update is attempted regardless.
+# An update fails while a node has no primary. A failed database may never get one, so its update is attempted regardless.
+wait_for_primaries() {
+  local database="$1"
+  local directory state
+  directory=$(get_database_directory "${database}")
   state=$(jq -r .state "${directory}/database.json")
-  if [[ "${state}" =~ ^(available|degraded)$ ]] && ! is_listed "${database}" "${OPTIONS[--release]:-}"; then
+  if is_one_of "${state}" available degraded && ! is_released "${database}"; then
     wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
       probe_primaries "${database}" "${directory}/removal.json"
   fi
@@ -1074,18 +1973,32 @@ build_removal_request() {
     | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))'
 }
 
-# Prints the removal record with an entry for each host that is leaving. After a failed update the spec no
-# longer lists them, so a retry keeps the first entries.
-build_removal_record() {
+# Adds an entry to record.json for each host that is leaving. After a failed update the spec no longer lists them, so a
+# retry keeps the first entries.
+plan_removal_record() {
   local directory="$1"
-  local hosts voters
+  local hosts voters record
   hosts=$(<"${directory}/removed-hosts")
   voters=$(get_voters)
-  jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
-    input as {$spec} | input as {$source_node} | input | .voters = $voters / "\n"
+  record=$(jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
+    input as {$spec} | input as {$instances} | input as {$source_node} | input | .voters = $voters / "\n"
     | reduce ($spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))) as $host (.;
-      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node})' \
-    "${directory}/request.json" "${directory}/comparison.json" "${directory}/record.json"
+      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node,
+        instances: [$instances[]? | select(.host_id == $host).id]})' \
+    "${directory}"/{request,database,comparison,record}.json)
+  echo "${record}" >"${directory}/record.json"
+}
+
+# Saves every database's spec, without secrets, as it was before the first removal.
+save_database_specs() {
+  local database directory
+  if [[ -e "${RUN_DIR}/specs" ]]; then return 0; fi
+  run mkdir -p -- "${RUN_DIR}/specs.new"
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    run cp -- "${directory}/database.json" "${RUN_DIR}/specs.new/${database}"
+  done
+  run mv -T -- "${RUN_DIR}/specs.new" "${RUN_DIR}/specs"
 }
 
 # Prints the nodes that have no host left in removal.json, separated by commas.
@@ -1105,14 +2018,35 @@ describe_removal() {
 
 remove_database_hosts() {
   local database="$1"
-  local directory hosts findings record
+  local directory hosts others findings
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
+  if [[ ! -e "${directory}/comparison.json" ]]; then
+    wait_for_primaries "${database}"
+    require_equal_survivors "${database}"
+  fi
+  others=$(select_lost_hosts "${hosts}")
+  require_hosts_down "${others}"
   findings=$(jq -r '.findings[]' "${directory}/comparison.json")
   if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
-  record=$(build_removal_record "${directory}")
-  put_removal_record "${database}" <<<"${record}"
-  update_database "${database}" "remove_host=${hosts//,/'&remove_host='}" "${directory}/removal.json"
+  plan_removal_record "${directory}"
+  # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
+  update_database "${database}" removal "remove_host=${hosts//,/'&remove_host='}"
+  edit_removal_record "${database}" 'del(.update)'
+}
+
+# The Control Plane leaves the etcd users of lost instances behind. With one, an old disk could boot into a writable
+# primary.
+revoke_logins() {
+  local instances="$1"
+  local instance users
+  for instance in ${instances}; do
+    # Irreversible: etcdctl user delete instance-<instance>
+    if run etcdctl_timed user delete "instance-${instance}"; then continue; fi
+    if ! users=$(etcdctl_timed user list) || is_listed "instance-${instance}" "${users}"; then
+      die 75 "could not delete the etcd user instance-${instance}" 'run this script again'
+    fi
+  done
 }
 
 # Verification repeats the note until the operator deletes its file.
@@ -1122,39 +2056,33 @@ add_repair_note() {
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
 }
 
-# Prints what host removals have left to do for a database, one item per line.
-list_database_follow_ups() {
-  local database="$1" voters="$2"
-  local database_file="${SCRATCH}/sampled-${database}.json"
-  get_removal_record "${database}" "${database_file}" \
-    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg host "${HOST}" '
-      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
-      | ($removed[] | "\(.) was removed: once it has joined again, run if-needed/re-add-\(.)-on-\($host).sh"),
-        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
-          | "Patroni does not know etcd member \(.): run if-needed/re-add-\(.)-on-\($host).sh")'
-}
-
-# Prints the repair notes of a database, and what to do about them.
+# Prints the repair notes of a database: those in its file, and the new ones in its row.
 list_repairs() {
-  local database="$1"
-  local file="${DATA_DIR}/plan-recovery/repairs/${database}"
-  if [[ ! -e "${file}" ]]; then return 0; fi
-  sort -u -- "${file}"
-  echo "repair the nodes with pgEdge ACE (table-diff, then table-repair), then delete ${file}"
+  local row="$1"
+  local file
+  file="${DATA_DIR}/plan-recovery/repairs/$(jq -r .id <<<"${row}")"
+  {
+    if [[ -e "${file}" ]]; then cat -- "${file}"; fi
+    jq -r '.new_repairs[]?' <<<"${row}"
+  } | sort -u | awk -v file="${file}" '{ print }
+    END { if (NR) print "copy the missing rows, between nodes with pgEdge ACE (table-diff, then table-repair), then delete " file }'
 }
 
 # Prints the rows of the final table.
 build_database_report() {
-  local rows row database voters follow_ups repairs unknown advice
-  rows=$(sample_databases)
+  local rows row database voters set_aside follow_ups repairs unknown advice
+  rows=$(prove_databases)
   if [[ -n "${rows}" ]]; then
     voters=$(get_voters)
+    set_aside=$(get_keys_below plan-recovery/repairs/)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
-      follow_ups=$(list_database_follow_ups "${database}" "${voters}")
-      repairs=$(list_repairs "${database}")
+      follow_ups=$(list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}")
+      row=$(jq -c --argjson notes "${set_aside}" \
+        '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
+      repairs=$(list_repairs "${row}")
       jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
-        '.notes += $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
+        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
     done <<<"${rows}"
   fi
   has_marker from-backup || return 0
@@ -1169,8 +2097,9 @@ build_database_report() {
 format_database_table() {
   jq -sr '
     [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-      (.[] | (.problems + .notes) as $items
-        | [.id, if .problems != [] then "BROKEN" elif .needs_repair then "REPAIR" else "ok" end,
+      (.[] | (.problems + .unknowns + .notes) as $items
+        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
+          elif .needs_repair then "REPAIR" else "ok" end,
           (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
           ($items[1:][] | ["", "", "", "", "", .]))]
     | (transpose | map(map(length) | max + 2)) as $widths
@@ -1196,161 +2125,487 @@ report_databases() {
   while IFS= read -r line; do info "${line}"; done <<<"${table}"
 }
 
-# A subscription that gets a new slot looks healthy again, but never receives the rows that were written meanwhile.
-# Prints a database and a note for each subscription that is down, unless it has been noted.
+# A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.
+# Prints a database and a note for each such finding, unless it has been noted.
 list_new_repair_notes() {
   local notes database note
-  notes=$(jq -r '.id as $id | .subscriptions[]? | select(.status == "down")
-    | "\($id) \(.subscriber) may be missing rows of \(.provider), because its subscription was down"' \
-    <<<"${DATABASE_ROWS}")
+  notes=$(jq -r '"\(.id) \(.new_repairs[]?)"' <<<"${DATABASE_ROWS}")
   if [[ -z "${notes}" ]]; then return 0; fi
   while read -r database note; do
     if ! grep -qsxF -- "${note}" "plan-recovery/repairs/${database}"; then echo "${database} ${note}"; fi
   done <<<"${notes}"
 }
 
-note_broken_subscriptions() {
-  local notes database note
+save_repair_notes() {
+  local notes database note keys key
   notes=$(list_new_repair_notes)
   if [[ -z "${notes}" ]]; then return 0; fi
   while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
+  # Notes from other hosts have now moved to the file, which the operator can delete.
+  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --arg saved "${notes}" \
+    'to_entries[] | select(.value | inside($saved)).key')
+  # Change: etcdctl del plan-recovery/repairs/<instance>
+  for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
 }
 
 require_healthy_databases() {
-  local broken unfinished
+  local broken unverified unfinished
   broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
   if [[ -n "${broken}" ]]; then
     die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
       'follow the table above, then run this script again'
+  fi
+  unverified=$(jq -sr 'map(select(any(.unknowns[]?; .)).id) | join(",")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${unverified}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
+      "run this script again. If they cannot be queried from ${HOST}, check them yourself and add --skip-verification ${unverified}"
   fi
   unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
   if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
 }
 
 verify_databases() {
-  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has sampled them in its preflight checks
-  note_broken_subscriptions
+  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has verified them in its preflight checks
+  # Rarely: rows may be missing
+  save_repair_notes
   require_healthy_databases
 }
 
-# Reads a database from standard input and prints its row of the table. Problems fail verification and notes
-# do not. Each argument lists ids, one per line.
-assess_database() {
-  local failed_before="$1" stopped="$2" lost="$3"
-  jq -c --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" --arg host "${HOST}" '
-    def listed($ids): IN(.id; $ids / "\n" | .[]);
-    def running: IN(.state; "available", "backing_up") and (.postgres.version or (.error // "") == "");
-    def excused: (running | not) and (listed($stopped) or listed($failed));
-    def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
-
-    [.instances[]?] as $instances
-    | [.spec.nodes[].name] as $nodes
-    | ($instances | map(select(running and .postgres.role == "primary"))) as $primaries
-    | ($instances | any(.spock.version)) as $spock
-    | [$primaries[] | select($spock) | . as $subscriber
-      | ($primaries[].node_name | select(. != $subscriber.node_name)) as $provider
-      | {$provider, subscriber: .node_name,
-        status: (first(.spock.subscriptions[]? | select(.provider_node == $provider).status) // "missing")}
-    ] as $subscriptions
-    | (.state == "failed" and listed($failed)) as $had_failed
-
-    | def state_problems:
-        # Since Control Plane 0.11, a stopped instance makes its database degraded.
-        select(.state == "available" or $had_failed
-          or (.state == "degraded" and any($instances[]; running | not)) | not)
-        | "the database is \(.state): see GET /v1/databases/\(.id)/tasks";
-      def instance_problems:
-        $instances[] | select(running or excused | not)
-        | if listed($lost) and $primaries != [] then
-            "\(.id) has no data on \($host): mount its disk, or rebuild it with if-needed/re-add-\($host)-on-\($host).sh"
-          elif listed($lost) then "\(.id) has no data on \($host): mount its disk, or restore a database backup"
-          else "\(.id) is \(.state)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)" end;
-      def node_problems:
-        $nodes[] as $node | ($instances | map(select(.node_name == $node))) as $members
-        | ($primaries | map(select(.node_name == $node)) | length) as $count
-        | select($count != 1 and (any($members[]; running) or ($members == [] and ($had_failed | not))))
-        | "\($node) has \($count) primaries: check patronictl list on its hosts";
-      def subscription_problems:
-        $subscriptions[] | select(.status == "replicating" or (.status == "missing" and $had_failed) | not)
-        | "replication from \(.provider) to \(.subscriber) is \(.status): check the Postgres log of \(.subscriber), "
-          + "and see Databases in the runbook";
-      def service_problems:
-        .service_instances[]? | select(.state == "running" or $had_failed | not)
-        | "service \(.service_id) is \(.state): check its log on \(.host_id)";
-
-    {
-      id,
-      primaries: ($primaries | ratio($nodes | length)),
-      replicas: (([.spec.nodes[].host_ids[1:][]] | length) as $total
-        | $instances | map(select(running)) - $primaries | ratio($total)),
-      replication: ($subscriptions | map(select(.status == "replicating"))
-        | ratio(if $spock then $nodes | length | . * (. - 1) else 0 end)),
-      $subscriptions,
-      down: ($instances != [] and all($instances[]; running or excused | not)),
-      problems: [state_problems, instance_problems, node_problems, subscription_problems, service_problems],
-      notes: [
-        (select($had_failed) | "the database had failed before the recovery"),
-        ($instances[] | select(excused)
-          | if listed($stopped) then "\(.id) was stopped on purpose: start it when you need it"
-            else "\(.id) had failed before the recovery" end)]
-    }'
+has_backup_repository() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json" >/dev/null
 }
 
-# Prints the current row of every database. Fails if anything could not be read.
-get_database_rows() {
-  local databases database response stopped lost failed_before=''
+# Gives each node of the request on standard input that is copied or restored its own backup settings, with new ids.
+# A failed attempt leaves its stanza behind, so every attempt has other ids.
+assign_new_repositories() {
+  local now
+  now=$(date -u +%Y%m%d-%H%M%S)
+  jq -c --arg now "${now}" '
+    def renamed: [to_entries[] | .value + {id: "rebuilt-\($now)-\(.key + 1)"}];
+    .spec.backup_config as $inherited | has("id") as $is_creation
+    | (.spec.nodes[] | select($is_creation or has("source_node"))) |= (
+      (.backup_config // $inherited) as $config
+      | if $config.repositories[0] then .backup_config = ($config | .repositories |= renamed) else . end)'
+}
+
+# Until its first backup, the WAL that a node archives cannot be restored.
+take_first_backups() {
+  local database="$1"
+  local directory nodes node task
+  directory=$(get_database_directory "${database}")
+  nodes=$(jq -r '.first_backups // [] | unique[]' "${directory}/record.json")
+  if [[ -z "${nodes}" ]]; then return 0; fi
+  get_database "${database}" >"${directory}/status.json" || die_unreadable "${database}"
+  wait_for "${DEADLINE_API}" "the nodes of ${database}" ready probe_primaries "${database}" "${directory}/status.json"
+  echo '{"type": "full"}' >"${directory}/backup.json"
+  for node in ${nodes}; do
+    if jq -e --arg node "${node}" 'IN(.spec.nodes[].name; $node)' "${directory}/status.json" >/dev/null; then
+      info "Taking the first backup of node ${node} of database ${database}"
+      task=$(get_database_tasks "${database}" | jq -r --arg node "${node}" \
+        'map(select(.type == "node_backup" and .node_name == $node)) | last | select(.status == "running").task_id')
+      if [[ -z "${task}" ]]; then
+        # Change: POST ${RECOVERY_API}/v1/databases/${database}/nodes/<node>/backups
+        task=$(run_api_task POST "/v1/databases/${database}/nodes/${node}/backups" "${directory}/backup.json")
+      fi
+      wait_for_task "the backup of ${database} ${node}" "/v1/databases/${database}/tasks/${task}"
+      require_completed_task "the backup of ${database} ${node}"
+    fi
+    edit_removal_record "${database}" --arg node "${node}" '.first_backups -= [$node]'
+  done
+}
+
+# Stores what the restoration needs in etcd, under plan-recovery/restore/DATABASE, until the database is back:
+#   request        the complete old spec
+#   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
+#   attempt        the id of the new repository in the last request, by which a rerun recognizes its database
+request_restoration() {
+  local database="$1"
+  local directory order
+  directory=$(get_database_directory "${database}")
+  order=$(get_database_tasks "${database}" | jq -c --slurpfile request "${directory}/request.json" '
+    [$request[0].spec | .backup_config as $inherited
+      | .nodes[] | select((.backup_config // $inherited).repositories[0]).name] as $candidates
+    | map(select(.type == "node_backup" and .status == "completed").node_name | select(IN($candidates[])))
+    | {request: $request[0], source_node: (last // $candidates[0])}') || die_unreadable "${database}"
+  # Change: etcdctl put plan-recovery/restore/${database}
+  run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
+}
+
+list_requested_restorations() {
+  etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
+}
+
+# Sets RESTORATIONS to the databases that can be restored now, and writes order.json and creation.json for each.
+plan_restorations() {
+  local requested database directory
+  requested=$(list_requested_restorations) || die 75 'could not list the databases to restore' 'run this script again'
+  for database in ${requested}; do
+    if ! is_listed "${database}" "${OPTIONS[--database]:-${database}}"; then continue; fi
+    plan_restoration "${database}"
+    directory=$(get_database_directory "${database}")
+    if [[ -s "${directory}/creation.json" ]]; then RESTORATIONS+=("${database}"); fi
+  done
+}
+
+plan_restoration() {
+  local database="$1"
+  local directory candidates node
+  directory=$(get_database_directory "${database}")
+  mkdir -p -- "${directory}"
+  etcdctl_timed get --print-value-only "plan-recovery/restore/${database}" >"${directory}/order.json" \
+    || die_unreadable "${database}"
+  node="${OPTIONS['--source-node']:-$(jq -r .source_node "${directory}/order.json")}"
+  candidates=$(jq -r '.request.spec | .backup_config as $inherited
+    | [.nodes[] | select((.backup_config // $inherited).repositories[0]).name] | join(",")' "${directory}/order.json")
+  if ! is_listed "${node}" "${candidates}"; then
+    die 78 "database ${database} has no backups of a node ${node}" \
+      "add --database ${database} --source-node NODE: ${candidates//,/ or }"
+  fi
+  build_creation_request "${database}" "${node}" <"${directory}/order.json" \
+    | assign_new_repositories >"${directory}/creation.json"
+  if [[ ! -s "${directory}/creation.json" ]]; then
+    warn "database ${database} is restored once a host of its node ${node} has joined. To restore another node, add \
+--database ${database} --source-node NODE: ${candidates//,/ or }"
+  fi
+}
+
+# Prints a request that restores one node of the order on standard input on one of its hosts, or nothing if none is up.
+# The services follow with the other hosts. The scripts for a new database have already run on this data.
+build_creation_request() {
+  local database="$1" node="$2"
+  local healthy
+  healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
+  jq -c --arg id "${database}" --arg node "${node}" --argjson healthy "${healthy}" '
+    .request | .id = $id | .spec as $spec | del(.spec | .services, .scripts, .restore_config)
+    | .spec.nodes |= map(select(.name == $node)
+      | .host_ids |= map(select(IN($healthy[])))[:1]
+      | .restore_config = {source_database_id: $id, source_node_name: $node, source_database_name: $spec.database_name,
+        repository: ((.backup_config // $spec.backup_config).repositories[0] | del(.retention_full, .retention_full_type))})
+    | select(.spec.nodes[0].host_ids != [])'
+}
+
+# Shows the request by naming what it may show, so that no new field can reveal a secret.
+describe_restoration() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -r '.spec as $spec | .spec.nodes[0] as $node | $node.restore_config.repository as $repository
+    | ($repository | [.s3_bucket, .gcs_bucket, .azure_container, .base_path | values] | join("/")) as $location
+    | "Restore database \(.id) (\($spec.database_name), Postgres \($spec.postgres_version), "
+      + "users \([$spec.database_users[]?.username] | join(", "))): node \($node.name) on \($node.host_ids[0]), "
+      + "to the end of the WAL in \($repository.type) repository \($repository.id // "without an id") at \($location). "
+      + "New backups go to repository \($node.backup_config.repositories[0].id)"' "${directory}/creation.json"
+}
+
+restore_from_repository() {
+  local database="$1"
+  local directory failure task voters
+  directory=$(get_database_directory "${database}")
+  if is_created_by_others "${database}"; then
+    info "Database ${database} has been created by somebody else, and is left as it is"
+    close_restoration "${database}"
+    return
+  fi
+  task=$(find_restoration_to_resume "${database}")
+  if [[ -z "${task}" ]]; then task=$(create_from_repository "${database}"); fi
+  wait_for_task "the restore of ${database}" "/v1/databases/${database}/tasks/${task}"
+  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
+  if [[ -n "${failure}" ]]; then
+    die 1 "the restore of ${database} failed: ${failure}" "check that its host can read the repository, then run this \
+script again. To restore the backups of another node, add --database ${database} --source-node NODE"
+  fi
+  load_database "${database}"
+  report_restore_point "${database}"
+  voters=$(get_voters)
+  record_missing_hosts "${database}" "${voters}"
+  close_restoration "${database}"
+  plan_addition "${database}" "${REGISTERED_HOSTS}" "${voters}"
+  rebuild_database "${database}"
+}
+
+is_created_by_others() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  [[ -e "${directory}/database.json" ]] && jq -ne 'input.attempt as $attempt
+    | $attempt == null or input.spec.nodes[0].backup_config.repositories[0].id != $attempt' \
+    "${directory}"/{order,database}.json >/dev/null
+}
+
+close_restoration() {
+  local database="$1"
+  # Change: etcdctl del plan-recovery/restore/${database}
+  run etcdctl_timed del "plan-recovery/restore/${database}"
+}
+
+# Succeeds if other nodes will be copied from the restored one right away.
+has_nodes_to_follow() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -ne --arg registered "${REGISTERED_HOSTS}" 'input.spec.nodes[0].name as $restored
+    | any(input.request.spec.nodes[] | select(.name != $restored).host_ids[]; IN($registered / "\n" | .[]))' \
+    "${directory}"/{creation,order}.json >/dev/null
+}
+
+# Prints the task that is creating the database, or has done so.
+find_restoration_to_resume() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  if [[ ! -e "${directory}/database.json" ]]; then return 0; fi
+  get_database_tasks "${database}" \
+    | jq -r 'map(select(.type == "create")) | last | select(.status | IN("pending", "running", "completed")).task_id' \
+    || die_unreadable "${database}"
+}
+
+# Prints the task. What a failed attempt has left is deleted first, unless somebody has repaired it.
+create_from_repository() {
+  local database="$1"
+  local directory state order
+  directory=$(get_database_directory "${database}")
+  state=$(probe_database_state "${database}")
+  case "${state}" in
+    absent) ;;
+    failed) delete_database_entry "${database}" ;;
+    *)
+      die 75 "the restore of ${database} failed, but the database is ${state} now" \
+        "to restore it again, delete it through the API and run this script again"
+      ;;
+  esac
+  order=$(jq -sc '.[0] + {attempt: .[1].spec.nodes[0].backup_config.repositories[0].id}' "${directory}"/{order,creation}.json)
+  # Change: etcdctl put plan-recovery/restore/${database}
+  run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
+  # Change: POST ${RECOVERY_API}/v1/databases (with restore_config)
+  run_api_task POST /v1/databases "${directory}/creation.json"
+}
+
+# Postgres keeps the time of each commit. Those from before the database was created again came from the backup.
+report_restore_point() {
+  local database="$1"
+  local directory instance name created_at time
+  directory=$(get_database_directory "${database}")
+  read -r instance created_at name < <(jq -r '"\(.instances[0].id) \(.created_at) \(.spec.database_name)"' \
+    "${directory}/database.json")
+  time=$(query_with_retry "${database}" "${instance}" "${name}" "SELECT max(at)
+    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+      generate_series(greatest(next - 100000, 3), next) AS id, pg_xact_commit_timestamp(id::text::xid8::xid) AS at
+    WHERE at < '${created_at}'" 2>/dev/null) || time=''
+  if [[ -n "${time}" ]]; then
+    info "Data loss: database ${database} is restored to ${time}, its last commit in the repository. Later ones are lost"
+  else
+    warn "database ${database} is restored, but the time of its last commit could not be read. Check its newest rows"
+  fi
+}
+
+# From here on, the other hosts are added like any that were removed. So is this one, if it had other nodes or services.
+record_missing_hosts() {
+  local database="$1" voters="$2"
+  local directory
+  directory=$(get_database_directory "${database}")
+  edit_removal_record "${database}" --slurpfile order "${directory}/order.json" --arg voters "${voters}" \
+    --slurpfile request "${directory}/request.json" '
+    def placement: [.spec | .nodes, .services | .[]? | [.host_ids[] as $host | [$host, .name // .service_id]][]];
+    $order[0].request as $old | $request[0].spec.nodes[0].name as $source_node
+    | .voters = $voters / "\n" | .first_backups = [$source_node]
+    | .hosts[(($old | placement) - ($request[0] | placement))[][0]] = ($old.spec | {nodes, services, $source_node})'
+}
+
+# Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
+start_job() {
+  local database="$2"
+  local limit="${OPTIONS[--parallel]:-4}" directory
+  directory=$(get_database_directory "${database}")
+  while (($(jobs -pr | wc -l) >= limit)); do wait -n || true; done
+  JOBS+=("${database}")
+  (
+    SCRATCH="${directory}"
+    trap 'echo "$?" 2>/dev/null >"${SCRATCH}/status"' EXIT
+    "$@"
+  ) &
+}
+
+# Exits if a job has failed. A refusal becomes status 75, because other databases may have changed by then.
+wait_for_jobs() {
+  local database directory status failed='' result=75
+  wait
+  for database in "${JOBS[@]}"; do
+    directory=$(get_database_directory "${database}")
+    status=$(cat -- "${directory}/status" 2>/dev/null) || status='killed'
+    if [[ "${status}" == 0 ]]; then continue; fi
+    failed+="${failed:+, }${database}"
+    if ! is_one_of "${status}" 75 78; then result=70; fi # see `die`
+  done
+  if [[ -n "${failed}" ]]; then
+    info "Not finished: ${failed}. The errors are above"
+    exit "${result}"
+  fi
+}
+
+is_released() {
+  local database="$1"
+  is_listed "${database}" "${OPTIONS[--release]:-}"
+}
+
+# Sends a request and waits for its task. An update can outlast the script, so the next run waits for the same one.
+# The kind is removal, addition or withdrawal. The note stays in the record until the caller deletes it.
+update_database() {
+  local database="$1" kind="$2" query="$3"
+  local directory task
+  directory=$(get_database_directory "${database}")
+  task=$(find_update_to_resume "${database}" "${kind}")
+  if [[ -z "${task}" ]]; then
+    require_unchanged_spec "${database}"
+    # Rarely: --release is given
+    if is_released "${database}"; then release_database "${database}"; fi
+    note_update "${database}" "${kind}"
+    task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
+    edit_removal_record "${database}" --arg task "${task}" '.update.task = $task'
+    get_stored_value "/database_specs/${database}" >"${directory}/stored.json"
+  fi
+  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}"
+  edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
+  require_completed_task "the update of ${database}"
+}
+
+# An update replaces the whole spec, and deletes the data of any node that it leaves out.
+require_unchanged_spec() {
+  local database="$1"
+  local directory current
+  directory=$(get_database_directory "${database}")
+  current=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
+  if [[ "${current}" != "$(<"${directory}/stored.json")" ]]; then
+    die 75 "the spec of database ${database} has changed since this script read it" \
+      'run this script again, which starts from the new spec'
+  fi
+}
+
+# This comes before the request, whose response may never arrive. Task ids sort by time.
+note_update() {
+  local database="$1" kind="$2"
+  local latest released=false
+  latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_unreadable "${database}"
+  if is_released "${database}"; then released=true; fi
+  edit_removal_record "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson released "${released}" \
+    '.update = {$kind, $after, $released}'
+}
+
+# Prints the note on the last update that these scripts sent, with its task and one of these outcomes, or nothing:
+#   running, completed   it only needs to be waited for
+#   failed               this includes one that --release gives up, unless --release itself sent it
+#   superseded           it failed, and somebody else has updated the database since
+get_noted_update() {
+  local database="$1"
+  local directory note updates task released=false
+  directory=$(get_database_directory "${database}")
+  note=$(jq -c '.update // empty' "${directory}/record.json")
+  if [[ -z "${note}" ]]; then return 0; fi
+  updates=$(get_database_tasks "${database}" \
+    | jq -c --argjson note "${note}" 'map(select(.type == "update" and .task_id > $note.after))') || return
+  task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}")
+  if [[ -z "${task}" ]]; then return 0; fi
+  if is_released "${database}"; then released=true; fi
+  api_get "/v1/databases/${database}/tasks/${task}" | jq -nc --argjson note "${note}" --arg task "${task}" \
+    --argjson updates "${updates}" --argjson released "${released}" '
+    (input | $note.status // .status) as $status | $note + {$task, outcome: (
+      if $status == "completed" then "completed"
+      elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
+      elif any($updates[]; .status == "completed") then "superseded"
+      else "failed" end)}'
+}
+
+# Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.
+find_update_to_resume() {
+  local database="$1" kind="$2"
+  local directory update
+  directory=$(get_database_directory "${database}")
+  update=$(get_noted_update "${database}") || die_unreadable "${database}"
+  jq -nr --argjson update "${update:-null}" --arg kind "${kind}" '
+    def placement: [.spec | .nodes, .services | .[]? | [.name // .service_id, (.host_ids | sort)]] | sort;
+    select((input | placement) == (input | placement))
+    | $update | select(.kind == $kind and IN(.outcome; "running", "completed")).task' \
+    "${directory}/request.json" "${directory}/${kind}.json"
+}
+
+# An operation that waits for a lost host would resume on its replacement, so it is cancelled. It cannot finish
+# cancelling without that host either, but a database that is marked as failed accepts a new operation.
+release_database() {
+  local database="$1"
+  local tasks task path entry
+  tasks=$(get_database_tasks "${database}" | jq -r '.[] | select(.status | IN("pending", "running")).task_id') \
+    || die_unreadable "${database}"
+  for task in ${tasks}; do
+    path="/v1/databases/${database}/tasks/${task}"
+    # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
+    if run api_get "${path}/cancel"; then
+      info "Cancelled task ${task} of database ${database}"
+      poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
+    else
+      warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
+    fi
+  done
+  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
+  # Change: etcdctl put <key root>/databases/${database} (bypasses the API, to mark it as failed)
+  run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
+}
+
+# Prints the current row of a database. Fails if the API or etcd could not be read.
+get_database_row() {
+  local database="$1"
+  local file="${SCRATCH}/sampled-${database}.json" evidence stopped='' lost='' quarantined='' held='' failed_before=''
   if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
-  databases=$(list_databases) || return
-  for database in ${databases}; do
-    response=$(get_database "${database}") || return
-    echo "${response}" >"${SCRATCH}/sampled-${database}.json"
-    stopped='' lost=''
-    if jq -e 'any(.instances[]?; .state != "available")' <<<"${response}" >/dev/null; then
-      stopped=$(list_stopped_instances "${database}") || return
-      lost=$(list_lost_instances "${database}") || return
-    fi
-    assess_database "${failed_before}" "${stopped}" "${lost}" <<<"${response}" || return
-  done
+  get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
+  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
+    jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
+    return
+  fi
+  evidence=$(collect_evidence "${file}") || return
+  if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
+    held=$(get_keys_below plan-recovery/holds/ | jq -r 'keys[]') || return
+  fi
+  if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
+    stopped=$(list_stopped_instances "${database}") || return
+    lost=$(list_lost_instances "${database}") || return
+    quarantined=$(get_quarantined_instances | jq -r .id) || return
+  fi
+  cat -- "${file}" - <<<"${evidence}" \
+    | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
 }
 
-# Reads all samples so far, each an array of rows, and prints the rows to report. A broken subscription shows
-# as replicating whenever its worker restarts, so a database with subscriptions needs 6 good samples in a row,
-# or 12 once one was seen down. Until then it is unconfirmed, and keeps the row of its last bad sample.
-summarize_samples() {
-  jq -sc '[last[].id as $id | map(.[] | select(.id == $id))
-    | (if last.subscriptions == [] then 1 elif any(.[].subscriptions[]; .status == "down") then 12
-      else 6 end) as $needed
-    | .[-$needed:] | map(select(.problems != [])) as $bad
-    | ($bad[-1] // last) + {unconfirmed: (last.problems == [] and ($bad != [] or length < $needed))}]'
+# Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
+# may still be starting or catching up.
+prove_databases() {
+  local deadline databases database row pending reported=''
+  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
+  databases="${LAST_STATE}"
+  while [[ -n "${databases}" ]]; do
+    pending=''
+    for database in ${databases}; do
+      row=$(get_database_row "${database}" 2>/dev/null) || row=''
+      if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
+        echo "${row}"
+      elif (($(get_uptime) < deadline)); then
+        pending+="${pending:+ }${database}"
+      elif [[ -n "${row}" ]]; then
+        echo "${row}"
+      else
+        die_unreadable_databases
+      fi
+    done
+    databases="${pending}"
+    if [[ -z "${pending}" ]]; then break; fi
+    if [[ "${pending}" != "${reported}" ]]; then info "Waiting for the instances and subscriptions of ${pending// /, }"; fi
+    reported="${pending}"
+    sleep 5
+  done | jq -sc 'sort_by(.id)[]'
 }
 
-# Samples the databases until all are confirmed healthy or the deadline passes, and prints their rows.
-sample_databases() {
-  local samples_file="${SCRATCH}/database-samples" started now rows summary waiting reported=''
-  local -r interval=5 # The Control Plane refreshes an instance's status this often.
-  # A database that looks healthy at the deadline may finish its samples, however slow the API is.
-  local extra_samples=12
-  : >"${samples_file}"
-  started=$(get_uptime)
-  while true; do
-    now=$(get_uptime)
-    if rows=$(get_database_rows 2>/dev/null); then
-      jq -sc . <<<"${rows}" >>"${samples_file}"
-      summary=$(summarize_samples <"${samples_file}")
-      waiting=$(jq -r --argjson left "$((started + DEADLINE_FRESH - now))" \
-        'map(select(.unconfirmed or (.problems != [] and $left > 0)).id) | join(", ")' <<<"${summary}")
-      if [[ -z "${waiting}" ]] || ((now - started >= DEADLINE_FRESH && extra_samples-- == 0)); then break; fi
-      if [[ "${waiting}" != "${reported}" ]]; then info "Watching the instances and subscriptions of ${waiting}"; fi
-      reported="${waiting}"
-    elif ((now - started >= DEADLINE_FRESH)); then
-      die 75 "could not read the databases from ${RECOVERY_API}" \
-        'check the Control Plane log, then run this script again'
-    fi
-    sleep "${interval}"
-  done
-  jq -c '.[] | if .unconfirmed and .problems == []
-    then .problems = ["too few samples to confirm replication"] else . end' \
-    <<<"${summary}"
+die_unreadable_databases() {
+  die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
 }
 
 # Prints the services of all databases as a JSON array, or nothing if there are none.
@@ -1363,10 +2618,20 @@ get_database_services() {
   docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
 
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
 list_deployed_databases() {
-  list_patroni_databases instances/*/configs/patroni.yaml
+  list_patroni_databases
   get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
+}
+
+remove_database_services() {
+  local database="$1"
+  local service_ids service_id
+  service_ids=$(docker_retry service ls --quiet --filter "label=pgedge.database.id=${database}")
+  # Irreversible: docker service rm <service> (each one of ${database})
+  for service_id in ${service_ids}; do run docker_retry service rm "${service_id}"; done
 }
 
 describe_stopping_instances() {
@@ -1392,15 +2657,16 @@ query_instance() {
   if [[ -n "${containers}" ]]; then
     docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
   else
-    run_beside_instance "${instance}" "${psql_command[@]}"
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
   fi
 }
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
 run_beside_instance() {
-  local instance="$1" program="$2" arguments=("${@:3}")
-  local service='plan-recovery-query' instance_service option_lines status=0
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
@@ -1410,7 +2676,9 @@ run_beside_instance() {
       .ContainerSpec.Image') || return
   mapfile -t options <<<"${option_lines}"
 
+  # Change: docker service rm ${service}
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
@@ -1426,11 +2694,13 @@ probe_service_task() {
   echo "${state%% *}"
 }
 
-# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
-# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now reported=''
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
@@ -1444,6 +2714,9 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
@@ -1451,17 +2724,61 @@ docker_retry() {
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
 require_service_manager() { require_commands 'docker'; }
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

@@ -15,6 +15,22 @@
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   stop_outdated_instances:  [if a database node may have a new primary since the restore]
+#     843   docker service scale <Postgres service>=0
+#   stop_restored_service:
+#     906   docker service scale control-plane_host-1=0
+#     928   docker kill <container>  (of control-plane_host-1)
+#   put_back_data:
+#     168   mv {etcd,certificates,generated.config.json} $RUN_DIR/undone/...
+#     174   mv $RUN_DIR/before/... {etcd,certificates,generated.config.json}
+#   release_other_servers:
+#     938   docker service update --replicas 0 ... {control-plane_host-2,control-plane_host-3}
+#   close_recovery:
+#     946   docker node update --label-rm plan.recovery <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -35,8 +51,10 @@ readonly PEER_URL='https://192.168.104.1:2380'
 readonly -a OTHER_SERVERS=('host-2' 'host-3')
 readonly NEXT='start the old cluster, or start a new recovery with bash recover.sh'
 readonly PLAN='acme-host-1-06c4b23ddce6'
+readonly RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
 readonly -A SERVICE_OF=(
   ['host-1']='control-plane_host-1'
   ['host-2']='control-plane_host-2'
@@ -46,7 +64,7 @@ readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='' ['--drop-writes-since-restore']='')
 
-# ---- main: the preflight checks, then the steps. Every change goes through `run`.
+# ---- main: the preflight checks, then the steps.
 
 preflight() {
   require_this_machine
@@ -58,10 +76,16 @@ preflight() {
     require_intact_original
   fi
   require_swarm_leader
+  select_outdated_instances
+  require_stoppable_instances
 }
 
 apply() {
   step "Mark recovery ${RUN_DIR##*/} as rolled back" run mkdir -p -- "${RUN_DIR}/undone"
+  if has_marker nodes; then
+    # When: a database node may have a new primary since the restore
+    step 'Stop any Postgres instance that the original data could promote wrongly' stop_outdated_instances
+  fi
   if has_marker before; then
     step "Stop ${SERVICE}" stop_restored_service
     step "Put the original data back, and keep the current data in ${DATA_DIR}/${RUN_DIR}/undone" put_back_data
@@ -129,25 +153,74 @@ stop_restored_service() {
 close_recovery() {
   local start_command
   clear_recovery_mark
+  forget_restored_holds
   start_command=$(get_start_command)
   info "To return to the old cluster, roll back every other host, then start each of its members. For this one: ${start_command}"
+  if [[ -n "${OUTDATED}" ]]; then
+    info 'Once it has a leader, run bash recover.sh here. That starts the stopped instances, and promotes the most advanced'
+  fi
 }
 
 put_back_data() {
   local name
   for name in etcd certificates generated.config.json; do
     if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then continue; fi
+    # Change: mv ${name} ${RUN_DIR}/undone/...
     if [[ -f "${name}" ]]; then
       run ln -f -- "${name}" "${RUN_DIR}/undone/${name}" # a host without this file would look like a new machine
     elif [[ -e "${name}" ]]; then
       run mv -T -- "${name}" "${RUN_DIR}/undone/${name}"
     fi
+    # Change: mv ${RUN_DIR}/before/... ${name}
     run mv -T -- "${RUN_DIR}/before/${name}" "${name}"
   done
   run sync -- .
 }
 
 # ---- functions
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
 
 # The password goes into the environment, because any user can read a command line.
 load_credentials() {
@@ -201,6 +274,15 @@ get_obstructing_mounts() {
   done </proc/self/mountinfo
 }
 
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  sync -- "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  sync -- "${path%/*}"
+}
+
 # Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
 get_data_digest() {
   local directory="$1"
@@ -208,6 +290,26 @@ get_data_digest() {
 }
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -230,8 +332,13 @@ is_listed() {
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
+  require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
   fi
@@ -362,6 +469,11 @@ debug() {
   log "${text}"
 }
 
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
 # tell a reported error from a command that failed silently.
 die() {
@@ -455,9 +567,12 @@ poll_until() {
 # Like poll_until, but exits when the time is up.
 wait_for() {
   local limit="$1" subject="$2"
-  if ! poll_until "$@"; then
-    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
-  fi
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
@@ -504,11 +619,138 @@ require_commands() {
   done
 }
 
-# Runs an idempotent Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so
-# this retries. Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
+get_instances() {
+  local root values value
+  root=$(get_key_root) || return
+  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
+    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# Prints a line of JSON for each node that has replicas or is held:
+#   scope, database
+#   leader      the name in Patroni's leader key, or null
+#   timeline    the highest that Patroni knows of
+#   position    the last WAL position that a primary published
+#   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
+get_replicated_nodes() {
+  local instances keys hold
+  hold=$(get_hold_name)
+  instances=$(get_instances) || return
+  keys=$(get_keys_below /patroni/) || return
+  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
+    <<<"${instances} ${keys}"
+}
+
+get_hold_name() { echo plan-recovery-hold; }
+
+# triage.sh and watch.sh read these files, which need no etcd.
+show_hold() {
+  local scope="$1"
+  run mkdir -p -- plan-recovery/holds
+  run touch -- "plan-recovery/holds/${scope}"
+}
+
+# Sets OUTDATED to a line SCOPE INSTANCE HOST for each instance, other than the primary, of a node whose primary may
+# have changed since the restore.
+select_outdated_instances() {
+  local current=''
+  OUTDATED=''
+  if ! has_marker nodes; then return 0; fi
+  if has_marker outdated; then
+    OUTDATED=$(<"${RUN_DIR}/outdated")
+    return
+  fi
+  if has_marker started; then
+    if is_listening "${RECOVERY_ETCD}" && load_credentials "${DATA_DIR}"; then
+      current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null) || current=''
+    fi
+    OUTDATED=$(jq -r --arg hold "$(get_hold_name)" --slurpfile current <(echo "${current}") '
+      . as $before | .scope as $scope | ($current | map(select(.scope == $scope))[0]) as $now
+      | select($now.leader == null or ($now.leader | IN($hold, $before.leader) | not))
+      | ($now // .).instances[] | select(.id != $now.leader) | "\($scope) \(.id) \(.host)"' "${RUN_DIR}/nodes")
+  fi
+}
+
+require_stoppable_instances() {
+  local scope instance host
+  if [[ -z "${OUTDATED}" ]]; then return 0; fi
+  while read -r scope instance host; do
+    warn "${scope} may have a new primary, but the original etcd data could promote ${instance}, so that is stopped"
+    if ! is_listed "${instance}" "${OPTIONS[--stopped]:-}"; then require_instance_control "${instance}" "${host}"; fi
+  done <<<"${OUTDATED}"
+}
+
+stop_outdated_instances() {
+  local scope instance host
+  run write_file "${RUN_DIR}/outdated" <<<"${OUTDATED}" # a rerun can no longer ask the restored etcd
+  if [[ -z "${OUTDATED}" ]]; then return 0; fi
+  run mkdir -p -- plan-recovery/stopped
+  while read -r scope instance host; do
+    show_hold "${scope}"
+    run write_file "plan-recovery/stopped/${instance}" <<<"${scope} ${host}"
+    if ! is_listed "${instance}" "${OPTIONS[--stopped]:-}"; then stop_instance "${instance}" </dev/null; fi
+  done <<<"${OUTDATED}"
+}
+
+# The holds of the restored cluster go with its data.
+forget_restored_holds() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" ]] && ! grep -qsF -- "${file##*/} " plan-recovery/stopped/*; then run rm -- "${file}"; fi
+  done
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now reported=''
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + DEADLINE_SWARM))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
@@ -522,6 +764,9 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
@@ -559,7 +804,7 @@ get_saved_restart_delay() {
 # Updates a service with the given options, and removes its hold if it has one.
 release_service() {
   local service="$1"
-  local saved_delay saved_mode
+  local saved_delay saved_mode limits limit
   local -a changes=("${@:2}")
   saved_delay=$(get_saved_restart_delay "${service}")
   if [[ -n "${saved_delay}" ]]; then
@@ -571,6 +816,9 @@ release_service() {
     else
       changes+=(--env-rm PGEDGE_ETCD_MODE)
     fi
+    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
+    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
+    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
   fi
   run docker_retry service update "${changes[@]}" --detach "${service}"
 }
@@ -578,6 +826,68 @@ release_service() {
 release_other_servers() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do retire_service "${SERVICE_OF["${host}"]}"; done
+}
+
+# A manager controls the instances of every host, even of one that is off.
+require_instance_control() { :; }
+
+get_instance_service() {
+  local instance="$1"
+  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
+}
+
+scale_instance() {
+  local instance="$1" replicas="$2"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service scale <Postgres service>=${replicas}
+  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
+}
+
+stop_instance() {
+  local instance="$1"
+  scale_instance "${instance}" 0
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
 }
 
 require_service_manager() { require_commands 'docker'; }
@@ -593,6 +903,7 @@ get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
 # Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
 stop_service() {
+  # Change: docker service scale ${SERVICE}=0
   run docker_retry service scale --detach "${SERVICE}=0"
   wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
   kill_containers
@@ -614,6 +925,7 @@ cancel_tasks() {
 kill_containers() {
   local containers id
   containers=$(get_containers)
+  # Change: docker kill <container> (of ${SERVICE})
   for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
 }
@@ -623,6 +935,7 @@ retire_service() {
   local service="$1"
   local existing
   existing=$(get_service_names)
+  # Change: docker service update --replicas 0 ... ${service}
   if is_listed "${service}" "${existing}"; then release_service "${service}" --replicas 0; fi
 }
 
@@ -630,18 +943,22 @@ retire_service() {
 clear_recovery_mark() {
   local nodes node
   nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
+  # Change: docker node update --label-rm plan.recovery <node>
   for node in ${nodes}; do run docker_retry node update --label-rm plan.recovery "${node}"; done
 }
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it.
+# Announces a step and calls its function. A dry run only lists it, with its changes.
 step() {
   local title="$1"
   shift
   log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
+    show_changes "${SELF}" "$*"
   else
     print_line "${title}"
     "$@"

@@ -1,0 +1,1355 @@
+#!/usr/bin/env bash
+# if-needed/promote-on-host-1.sh: promote the most advanced instance of each held database node, and let those on host-1 rejoin
+#
+# Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1).
+# Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
+#
+# A recovery holds a node with replicas if etcd may not know its latest primary. Phases 4 to 7 release each hold when
+# its last instance returns. This script does so at any other time, also in the old cluster after a rollback.
+#
+# Cannot be undone: a promoted instance accepts writes. Commits that only another one has can then only be copied by hand.
+#
+# Options:
+#   --apply   make the changes
+#   --promote NAME,NAME   promote these databases without waiting for absent instances, or promote these instances
+#   --also HOST,HOST   other hosts that are permanently lost
+#   --incident N   act only on recovery number N
+#   --verbose   also print every command; plan-recovery/log always has them
+#
+# Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
+# tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   preflight:
+#    1086   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1088   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#   promote_held_nodes:
+#     644   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#     646   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#     649   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#     651   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    1146   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    1172   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1025   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1027   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#     969   etcdctl user grant-role instance-<instance> ...
+#     971   etcdctl del plan-recovery/quarantine/<instance>
+#    1086   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1088   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#     831   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#     681   etcdctl del plan-recovery/holds/<node>
+#     911   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#     913   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    1159   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#     911   etcdctl put plan-recovery/quarantine/<instance> ...
+#     913   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#     668 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
+fi
+
+readonly HOST='host-1'
+readonly ADDRESS='192.168.104.1'
+readonly MACHINE_ID=''
+readonly DATA_DIR='/data/pgedge/control-plane'
+readonly NEXT='run bash recover.sh on the recovery host'
+readonly RECOVERY_HOST='host-1'
+readonly RECOVERY_ETCD='https://192.168.104.1:2379'
+readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
+readonly DEADLINE_FRESH='90'
+readonly GONE_HOSTS=''
+readonly -a BUNDLED_TOOLS=()
+readonly IRREVERSIBLE='a promoted instance accepts writes. Commits that only another one has can then only be copied by hand.'
+readonly -A OPTION_SYNTAX=(
+  ['--apply']=''
+  ['--incident']='N'
+  ['--verbose']=''
+  ['--promote']='NAME,NAME'
+  ['--also']='HOST,HOST'
+)
+
+# ---- main: the preflight checks, then the steps.
+
+preflight() {
+  local work
+  require_own_host
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  if ! is_listening "${RECOVERY_ETCD}"; then
+    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "on ${RECOVERY_HOST}, run bash recover.sh"
+  fi
+  require_known_names
+  work=$(list_promotion_work)
+  if [[ -z "${work}" ]]; then exit_already_done; fi
+  if is_dry_run; then preview_promotions; fi
+}
+
+apply() {
+  step "Let the instances on ${HOST} rejoin, and promote the most advanced of each held node" promote_held_nodes
+}
+
+require_known_names() {
+  local named="${OPTIONS[--promote]:-}" known name
+  if [[ -z "${named}" ]]; then return 0; fi
+  known=$(get_replicated_nodes | jq -rs '[.[] | .database, .instances[].id] | unique | join(" ")')
+  for name in ${named//,/ }; do
+    if ! is_listed "${name}" "${known}"; then
+      die 64 "--promote names ${name}, which is no database with replicas or instance of one" \
+        "choose from: ${known:-nothing}"
+    fi
+  done
+}
+
+preview_promotions() {
+  local scopes scope verdict
+  scopes=$(list_recorded_holds)
+  for scope in ${scopes}; do
+    verdict=$(assess_hold "${scope}")
+    if jq -e '.outcome != "released"' <<<"${verdict}" >/dev/null; then report_hold "${verdict}"; fi
+  done
+}
+
+promote_held_nodes() {
+  release_promotion_holds
+  if ((${#HELD_NODES[@]} > 0)); then
+    die 75 "these nodes still have no primary: ${HELD_NODES[*]}" 'follow the advice above, then run this script again'
+  fi
+}
+
+# ---- functions
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+get_existing_parent() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then
+    if ! has_address "${OPTIONS[--address]}"; then
+      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
+    fi
+  elif ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Prints the IP addresses of a host name or address.
+get_ip_addresses() {
+  local address="$1"
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+    printf '%s\n' "${address}"
+  else
+    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+  fi
+}
+
+has_address() {
+  local address="$1"
+  local ip_address route
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+}
+
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+}
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_stored_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
+get_instances() {
+  local root values value
+  root=$(get_key_root) || return
+  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
+    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# Prints a line of JSON for each node that has replicas or is held:
+#   scope, database
+#   leader      the name in Patroni's leader key, or null
+#   timeline    the highest that Patroni knows of
+#   position    the last WAL position that a primary published
+#   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
+get_replicated_nodes() {
+  local instances keys hold
+  hold=$(get_hold_name)
+  instances=$(get_instances) || return
+  keys=$(get_keys_below /patroni/) || return
+  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
+    <<<"${instances} ${keys}"
+}
+
+# Prints the directory that holds an instance's pgdata/ on its host.
+get_instance_directory() {
+  local database="$1" instance="$2"
+  get_database_resources "${database}" | jq -er --arg id "${instance}-data" '.["filesystem.dir"][$id].full_path'
+}
+
+# Prints SQL that returns the state of an instance:
+#   is_primary, timeline, position   where it is in its WAL
+#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
+#   is_replaying it has WAL left to apply, so it may hold more than it shows
+#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
+#   replicas     the instances that stream from it
+get_state_query() {
+  echo "WITH xids AS (
+      SELECT n, (n % 4294967296)::text AS id
+      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(next - 100000, next - 1) AS n
+      WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
+    commits AS (
+      SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
+    latest AS (
+      (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
+    SELECT jsonb_build_object(
+      'is_primary', NOT pg_is_in_recovery(),
+      'timeline', timeline,
+      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+      'history', encode(sha256(pg_read_binary_file(
+        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
+      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
+        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
+      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
+      'has_spock', EXISTS (SELECT FROM pg_extension WHERE extname = 'spock'),
+      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
+    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline"
+}
+
+# Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
+ask_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local answer
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${SCRATCH}/error" </dev/null) \
+    && jq -nc input <<<"${answer}" 2>/dev/null; then
+    return 0
+  fi
+  debug "could not query ${instance}: $(<"${SCRATCH}/error")"
+  echo null
+}
+
+get_instance_state() {
+  local database="$1" instance="$2" database_name="$3"
+  local sql
+  sql=$(get_state_query)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
+}
+
+# Prints true if an instance has the commits of another, false if it lacks one, or null if that cannot be told.
+# Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
+probe_commits() {
+  local database="$1" instance="$2" commits="$3"
+  if [[ "${commits}" == 'null' ]]; then
+    echo null
+    return
+  fi
+  ask_instance "${database}" "${instance}" postgres "SELECT to_jsonb(bool_and(
+      extract(epoch FROM pg_xact_commit_timestamp(key::xid))::text IS NOT DISTINCT FROM value))
+    FROM jsonb_each_text('${commits}')"
+}
+
+get_hold_name() { echo plan-recovery-hold; }
+
+# Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
+hold_node() {
+  local node="$1" fenced_hosts="$2"
+  local scope record name
+  scope=$(jq -r .scope <<<"${node}")
+  record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
+  name=$(get_hold_name)
+  show_hold "${scope}"
+  # Change: etcdctl put plan-recovery/holds/<node> ...
+  run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"
+  # Change: etcdctl put /patroni/<node>/leader plan-recovery-hold (Patroni's own key: no instance is primary)
+  run etcdctl_timed put "/patroni/${scope}/leader" "${name}"
+  # A running Patroni writes its member key again, so afterwards these keys show which instances are back.
+  # Change: etcdctl del --prefix /patroni/<node>/members/
+  run etcdctl_timed del --prefix "/patroni/${scope}/members/"
+  # Change: etcdctl del /patroni/<node>/failover
+  run etcdctl_timed del "/patroni/${scope}/failover"
+  info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
+}
+
+# triage.sh and watch.sh read these files, which need no etcd.
+show_hold() {
+  local scope="$1"
+  run mkdir -p -- plan-recovery/holds
+  run touch -- "plan-recovery/holds/${scope}"
+}
+
+# Ends a hold by giving the leader key to an instance, unless a script on another host has just done so.
+hand_over_leader_key() {
+  local scope="$1" instance="$2"
+  local name
+  name=$(get_hold_name)
+  # Irreversible: etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it)
+  run etcdctl_timed txn <<END
+value("/patroni/${scope}/leader") = "${name}"
+
+put /patroni/${scope}/leader ${instance}
+
+
+END
+  forget_hold "${scope}"
+}
+
+forget_hold() {
+  local scope="$1"
+  # Change: etcdctl del plan-recovery/holds/<node>
+  run etcdctl_timed del "plan-recovery/holds/${scope}"
+  run rm -f -- "plan-recovery/holds/${scope}"
+}
+
+# Prints the scopes that etcd or this host's disk lists as held.
+list_recorded_holds() {
+  local file
+  {
+    get_keys_below plan-recovery/holds/ | jq -r 'keys[]' || return
+    for file in plan-recovery/holds/*:*; do
+      if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+    done
+  } | sort -u
+}
+
+# Prints a held node, with the fenced hosts of its hold, or nothing if it is not held.
+get_held_node() {
+  local scope="$1"
+  local name record
+  name=$(get_hold_name)
+  record=$(etcdctl_timed get --print-value-only "plan-recovery/holds/${scope}") || return
+  get_replicated_nodes | jq -c --arg scope "${scope}" --arg name "${name}" --argjson record "${record:-null}" \
+    'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
+}
+
+# Readmits this host's instances, and releases every hold that can be released now. Explains the others.
+release_promotion_holds() {
+  local scopes scope verdict deadline
+  HELD_NODES=()
+  # Rarely: a rollback has stopped instances
+  resume_stopped_instances
+  readmit_instances
+  scopes=$(list_recorded_holds)
+  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  # In rounds, so that no node waits for the instances of another.
+  while [[ -n "${scopes}" ]]; do
+    for scope in ${scopes}; do
+      verdict=$(assess_hold "${scope}")
+      if [[ "$(jq -r .outcome <<<"${verdict}")" == 'starting' ]] && (($(get_uptime) < deadline)); then continue; fi
+      settle_hold "${scope}" "${verdict}"
+      scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
+    done
+    if [[ -n "${scopes}" ]]; then sleep 1; fi
+  done
+}
+
+# Prints the held nodes, and the instances on this host that are waiting to be readmitted.
+list_promotion_work() {
+  list_recorded_holds
+  get_quarantined_instances | jq -r --arg host "${HOST}" 'select(.host == $host).id'
+}
+
+# Prints the held node with one of these outcomes:
+#   released     it is no longer held, or no longer exists
+#   starting     the instances in `missing` should answer soon
+#   absent       those in `missing` are not running
+#   diverged     no instance has the commits of all the others; `outdated` lists those that `winner` lacks
+#   promote      `winner` can be promoted. `outdated` is empty, unless the operator has named the winner
+assess_hold() {
+  local scope="$1"
+  local node verdict
+  node=$(get_held_node "${scope}")
+  if [[ -z "${node}" ]] || jq -e '.instances == []' <<<"${node}" >/dev/null; then
+    echo '{"outcome":"released"}'
+    return
+  fi
+  verdict=$(survey_instances "${node}" | find_missing_instances "${node}")
+  if jq -e .outcome <<<"${verdict}" >/dev/null; then echo "${verdict}"; else choose_winner "${verdict}"; fi
+}
+
+# Prints each instance of a node with its state, which is null unless it has answered and has applied all its WAL.
+survey_instances() {
+  local node="$1"
+  local database instance id state directory is_expected
+  database=$(jq -r .database <<<"${node}")
+  jq -c '.instances[]' <<<"${node}" | while read -r instance; do
+    id=$(jq -r .id <<<"${instance}") state='null' is_expected='false'
+    if jq -e .is_registered <<<"${instance}" >/dev/null; then
+      state=$(get_instance_state "${database}" "${id}" postgres) is_expected='true'
+    elif jq -e --arg host "${HOST}" '.host == $host' <<<"${instance}" >/dev/null; then
+      directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
+      if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
+    fi
+    jq -c --argjson state "${state}" --argjson is_expected "${is_expected}" \
+      '. + {$is_expected, state: (if $state.is_replaying then null else $state end)}' <<<"${instance}"
+  done
+}
+
+# Reads the surveyed instances, and adds them to the node: `answered`, most advanced first, and `silent`. If it has to
+# wait for some, it sets the outcome and `missing`. It does not wait for an instance that is not running if:
+#   its disk is lost for good
+#   the operator has named the database or an instance in --promote
+#   it is fenced, etcd was current, and a surviving instance has all that the primary had published
+find_missing_instances() {
+  local node="$1"
+  jq -sc --argjson node "${node}" --arg gone "${GONE_HOSTS},${OPTIONS[--also]:-}" \
+    --arg named "${OPTIONS[--promote]:-}" '
+    def is_named: IN($named / "," | .[]);
+    def is_fenced: IN(.host; $node.fenced[]);
+
+    (map(select(.state)) | sort_by(.state | [.timeline, .position]) | reverse) as $answered
+    | ($answered | map(.id | select(is_named))[0]) as $chosen
+    | any($node.database, .[].id; is_named) as $is_forced
+    | ($node.position and any($answered[]; (is_fenced | not) and .state.position >= $node.position)) as $is_failover
+    | (. - $answered) as $silent
+    | ($silent | map(select(.is_expected and $chosen == null))) as $starting
+    | ($silent | map(select(.is_expected or $is_forced or IN(.host; $gone / "," | .[]) | not))) as $absent
+    | $node + {$answered, $silent, $chosen}
+    + if any($absent[]; is_fenced | not) then {outcome: "absent", missing: $absent}
+      elif $starting != [] then {outcome: "starting", missing: $starting}
+      elif $answered == [] then {outcome: "absent", missing: $silent}
+      elif $absent != [] and ($is_failover | not) then {outcome: "absent", missing: $absent}
+      else {} end'
+}
+
+# Finds the first instance that has the commits of all the others, or takes the one that the operator has named.
+choose_winner() {
+  local node="$1"
+  local candidates candidate outdated
+  candidates=$(jq -r '.chosen // .answered[].id' <<<"${node}")
+  for candidate in ${candidates}; do
+    outdated=$(list_instances_ahead_of "${node}" "${candidate}")
+    jq -c --arg id "${candidate}" --arg outdated "${outdated}" '.winner = (.answered[] | select(.id == $id))
+      | .outdated = [(.answered[] | select(IN(.id; $outdated / "\n" | .[]))), (.silent[] | select(.is_registered))]
+      | .left_out = .silent - .outdated
+      | .outcome = if .outdated == [] or .chosen then "promote" else "diverged" end' <<<"${node}"
+  done | jq -sc 'first(.[] | select(.outcome == "promote")) // first'
+}
+
+# Prints the other instances that have, or may have, a commit that the candidate lacks.
+list_instances_ahead_of() {
+  local node="$1" candidate="$2"
+  local database id commits answer
+  database=$(jq -r .database <<<"${node}")
+  jq -r --arg id "${candidate}" '.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)"' <<<"${node}" \
+    | while read -r id commits; do
+      answer=$(probe_commits "${database}" "${candidate}" "${commits}")
+      if [[ "${answer}" != 'true' ]]; then echo "${id}"; fi
+    done
+}
+
+settle_hold() {
+  local scope="$1" verdict="$2"
+  local outcome name leader
+  outcome=$(jq -r .outcome <<<"${verdict}")
+  if [[ "${outcome}" == 'released' ]]; then
+    name=$(get_hold_name)
+    leader=$(etcdctl_timed get --print-value-only "/patroni/${scope}/leader")
+    # Rarely: a held node has been removed from its database
+    # Change: etcdctl del /patroni/<node>/leader
+    if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
+    forget_hold "${scope}"
+    return
+  fi
+  report_hold "${verdict}"
+  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${verdict}"; else HELD_NODES+=("${scope}"); fi
+}
+
+# Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
+promote_winner() {
+  local verdict="$1"
+  local scope winner record instances instance host elsewhere=''
+  scope=$(jq -r .scope <<<"${verdict}")
+  winner=$(jq -r .winner.id <<<"${verdict}")
+  instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
+  for instance in ${instances}; do
+    host=$(get_controlling_host "$(jq -r .host <<<"${instance}")")
+    # Rarely: --promote names one of two instances with commits of their own
+    if [[ "${host}" == "${HOST}" ]]; then
+      quarantine_running_instance "${scope}" "${instance}"
+    else
+      elsewhere="${host}"
+    fi
+  done
+  if [[ -n "${elsewhere}" ]]; then
+    warn "${winner} is not promoted yet. To stop the other instance first, run on ${elsewhere}: bash recover.sh --promote ${winner}"
+    HELD_NODES+=("${scope}")
+    return
+  fi
+  record=$(jq -c '.winner.state | {timeline, position, history}' <<<"${verdict}")
+  instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
+  for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
+  hand_over_leader_key "${scope}" "${winner}"
+  readmit_instances
+}
+
+# Says what happens to a held node and why, or how to go on.
+report_hold() {
+  local verdict="$1"
+  local lines line
+  lines=$(jq -r --arg recovery_host "${RECOVERY_HOST}" '
+    def names: map("\(.id) on \(.host)") | join(", ");
+    def hosts: map(.host) | unique | join(",");
+    def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
+      + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
+    def set_aside: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
+
+    if .outcome == "promote" then
+      "Promoting \(.winner | describe)",
+      (.left_out + .outdated | select(. != []) | "Data loss: \(set_aside)")
+    elif .outcome == "diverged" then
+      "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
+      "  \(.answered[] | describe)",
+      "Choose one, for example: bash recover.sh --promote \(.winner.id)",
+      "  \(.outdated | set_aside)"
+    elif .outcome == "starting" then
+      "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
+      "  Once it runs, run bash recover.sh on its host",
+      (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
+        "  \(.missing | set_aside)")
+    else
+      "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
+      "  Start it, and run bash recover.sh on its host",
+      (.missing | map(select(.host != $recovery_host)) | select(. != [])
+        | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
+      (select(.missing != .silent or .answered != [])
+        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | set_aside)")
+    end' <<<"${verdict}")
+  while IFS= read -r line; do info "${line}"; done <<<"${lines}"
+}
+
+# The record says how much of the instance's WAL the primary is known to have: {timeline, position, history}.
+quarantine_instance() {
+  local instance="$1" record="$2"
+  local id roles
+  id=$(jq -r .id <<<"${instance}")
+  record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
+  roles=$(get_etcd_roles "instance-${id}")
+  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi # an earlier record says less, and so is safer
+  # Change: etcdctl put plan-recovery/quarantine/<instance> ...
+  run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
+  # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)
+  run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
+}
+
+get_etcd_roles() {
+  local user="$1"
+  local users
+  users=$(etcdctl_timed user list) || return
+  if is_listed "${user}" "${users}"; then etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+}
+
+# A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.
+quarantine_running_instance() {
+  local scope="$1" instance="$2"
+  local id
+  id=$(jq -r .id <<<"${instance}")
+  quarantine_instance "${instance}" '{"is_diverged":true}'
+  restart_instance "${id}"
+  wait_for "${DEADLINE_FRESH}" "${id} to leave ${scope}" gone probe_member_key "${scope}" "${id}"
+}
+
+probe_member_key() {
+  local scope="$1" instance="$2"
+  local key
+  if key=$(etcdctl_timed get --keys-only "/patroni/${scope}/members/${instance}"); then
+    echo "${key:-gone}"
+  else
+    echo unknown
+  fi
+}
+
+# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
+get_quarantined_instances() {
+  local records
+  records=$(get_keys_below plan-recovery/quarantine/) || return
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+    | select($record and $record.created_at == .created_at) | . + $record'
+}
+
+# Lets this host's quarantined instances rejoin. One that has commits of its own is first set aside, and Patroni then
+# copies it afresh from the primary.
+readmit_instances() {
+  local instances instance id database directory verdict
+  instances=$(get_quarantined_instances | jq -c --arg host "${HOST}" 'select(.host == $host)')
+  for instance in ${instances}; do
+    id=$(jq -r .id <<<"${instance}")
+    database=$(jq -r .database <<<"${instance}")
+    directory=$(get_instance_directory "${database}" "${id}") || die_unreadable "${database}"
+    if [[ ! -d "${directory}" ]]; then
+      warn "${id} stays out of ${database}, because ${directory} is missing. Mount it, then run bash recover.sh again"
+      continue
+    fi
+    verdict=$(probe_own_commits "${instance}" "${directory}")
+    # Rarely: an instance has commits that its new primary lacks
+    if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}"; fi
+    # Change: etcdctl user grant-role instance-<instance> ...
+    run etcdctl_timed user grant-role "instance-${id}" "instance-${id}"
+    # Change: etcdctl del plan-recovery/quarantine/<instance>
+    run etcdctl_timed del "plan-recovery/quarantine/${id}"
+    info "${id} may rejoin ${database}"
+  done
+}
+
+# Prints none if the primary has every commit of a stopped instance, or else possible.
+probe_own_commits() {
+  local instance="$1" directory="$2"
+  local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
+  if [[ ! -d "${directory}/pgdata" ]]; then echo none && return; fi
+  fields=$(jq -r '"\(.is_diverged) \(.timeline) \(.position) \(.history)"' <<<"${instance}")
+  read -r is_diverged timeline position history <<<"${fields}"
+  if [[ "${is_diverged}" == 'true' ]]; then echo possible && return; fi
+
+  # A promotion leaves a history file.
+  for file in "${wal}"/*.history; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    checksum=$(sha256sum <"${file}") file="${file##*/}"
+    if ((16#${file%.*} > timeline)) \
+      || { ((16#${file%.*} == timeline)) && ! is_one_of "${history}" null "${checksum%% *}"; }; then
+      echo possible && return
+    fi
+  done
+  if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_tail "${instance}" "${directory}"; fi
+}
+
+# Looks for a transaction after the position at which the other instance was promoted. pg_waldump fails both at the
+# end of the WAL and if it cannot read it, so it must first find a record before that position.
+probe_wal_tail() {
+  local instance="$1" directory="$2"
+  local timeline position segment_start status=0
+  timeline=$(jq -r .timeline <<<"${instance}")
+  position=$(jq -r .position <<<"${instance}")
+  segment_start=$(((position - 1) / 16777216 * 16777216))
+  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
+    --start "$(format_lsn "${segment_start}")" >/dev/null 2>&1; then
+    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
+      --start "$(format_lsn "${position}")" --rmgr Transaction >/dev/null 2>&1 || status=$?
+  fi
+  if ((status == 1)); then echo none; else echo possible; fi
+}
+
+format_lsn() {
+  local position="$1"
+  printf '%X/%X\n' "$((position >> 32))" "$((position & 0xFFFFFFFF))"
+}
+
+# The note waits in etcd until verification on the recovery host lists it.
+set_aside_instance() {
+  local database="$1" instance="$2" directory="$3"
+  local target note
+  target="${directory}/pgdata.set-aside-$(date +%s)"
+  note="${instance} may have had commits that its primary lacks: its data is in ${target} on ${HOST}"
+  # Change: etcdctl put plan-recovery/repairs/<instance> ...
+  run etcdctl_timed put "plan-recovery/repairs/${database}/${instance}" "${note}"
+  # Change: mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>
+  run mv -T -- "${directory}/pgdata" "${target}"
+  run sync -- "${directory}"
+  warn "${note}"
+}
+
+# Once etcd runs again, holds the nodes whose instances a rollback has stopped, and then starts those.
+resume_stopped_instances() {
+  local file scope host node
+  for file in plan-recovery/stopped/*; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    read -r scope host <"${file}"
+    node=$(get_replicated_nodes | jq -c --arg scope "${scope}" 'select(.scope == $scope)')
+    if [[ -n "${node}" ]]; then
+      hold_node "${node}" ''
+      start_instance "${file##*/}" "${host}"
+      poll_until "${DEADLINE_FRESH}" "${file##*/} to start" '/.*' probe_member_key "${scope}" "${file##*/}" || true
+    fi
+    run rm -- "${file}"
+  done
+}
+
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# network, so psql runs there with an instance's certificate, as Spock does.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local resources connection containers
+  local -a psql_command
+  resources=$(get_database_resources "${database}") || return
+  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
+    | "host=\(.PeerHost) port=\(.PeerPort) "
+      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
+    <<<"${resources}") || return
+  psql_command=(env "PGDATABASE=${database_name}"
+    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  if [[ -n "${containers}" ]]; then
+    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  else
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
+  fi
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data. Ordinary containers cannot attach to a database's network.
+run_beside_instance() {
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines status=0
+  local -a options
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+}
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Prints the host on which a script can restart an instance.
+get_controlling_host() { echo "${RECOVERY_HOST}"; }
+
+get_instance_service() {
+  local instance="$1"
+  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
+}
+
+scale_instance() {
+  local instance="$1" replicas="$2"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service scale <Postgres service>=${replicas}
+  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
+}
+
+start_instance() {
+  local instance="$1"
+  scale_instance "${instance}" 1
+}
+
+restart_instance() {
+  local instance="$1"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service update --force ... <Postgres service>
+  run docker_once service update --force --detach --no-resolve-image "${service}"
+}
+
+# Runs the pg_waldump of the instance's own image, with its data mounted read-only.
+read_wal() {
+  local instance="$1" directory="$2" options=("${@:3}")
+  local database id image mount
+  database=$(jq -r .database <<<"${instance}")
+  id=$(jq -r .id <<<"${instance}")
+  image=$(get_database_resources "${database}" \
+    | jq -er --arg id "${id}" '.["swarm.postgres_service_spec"][$id].spec.TaskTemplate.ContainerSpec.Image') || return 2
+  mount=$(jq -nr --arg source "source=${directory}" '["type=bind", $source, "target=/opt/pgedge/data", "readonly"] | @csv')
+  # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
+  docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
+    --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# ---- runtime: the same in every script
+
+# Announces a step and calls its function. A dry run only lists it, with its changes.
+step() {
+  local title="$1"
+  shift
+  log "== ${title}"
+  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
+  if is_dry_run; then
+    print_line "  ${title}"
+    show_changes "${SELF}" "$*"
+  else
+    print_line "${title}"
+    "$@"
+  fi
+}
+
+# Logs and runs a command that changes something. Its output is shown only if it fails.
+run() {
+  local running_command # read by report_failure
+  printf -v running_command '%q ' "$@"
+  debug "run: ${running_command% }"
+  "$@" >"${SCRATCH}/output" 2>&1
+}
+
+is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
+
+# Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
+report_failure() {
+  local status="$1" line="$2"
+  local failed_command="${running_command:-}" output
+  if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if [[ -n "${failed_command}" ]]; then
+    output=$(tail -n 20 -- "${SCRATCH}/output")
+    if [[ -n "${output}" ]]; then info "${output}"; fi
+  elif [[ -n "${etcd_request:-}" ]]; then
+    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
+  else
+    failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
+  fi
+  die 1 "command failed with status ${status}: ${failed_command% }" \
+    "correct the cause, then run this script again: bash ${COMMAND_LINE}"
+}
+
+report_interrupt() {
+  local status="$1"
+  info "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  exit "${status}"
+}
+
+# Leaves no process and no secret behind, however the script exits.
+clean_up() {
+  local status="$1"
+  local hook pid
+  trap - ERR
+  set +e
+  if ((status == 70)); then status=1; fi # see `die`
+  for pid in $(jobs -p); do kill "${pid}"; done
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  log "exit status ${status}"
+  rm -rf -- "${SCRATCH:?}"
+  exit "${status}"
+} 2>/dev/null
+
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
+# outlives a killed script keeps the next run out.
+enter_data_dir() {
+  local directory
+  directory=$(get_existing_parent "${DATA_DIR}")
+  exec {LOCK_FD}<"${directory}"
+  if ! flock --timeout 10 "${LOCK_FD}"; then
+    die 75 'another recovery script, or a tool that it started, is running on this machine' \
+      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+  fi
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    mkdir -- "${directory}"
+  fi
+  cd -P -- "${directory}"
+}
+
+# Nothing is written to disk until the preflight checks have passed.
+start_log() {
+  local given_options="$1"
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -p -- "${DATA_DIR}"
+    enter_data_dir
+  fi
+  mkdir -p -- plan-recovery
+  LOG_FILE="${DATA_DIR}/plan-recovery/log"
+  log "All checks passed: ${given_options}"
+  cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
+}
+
+main() {
+  parse_options "$@"
+  printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
+  COMMAND_LINE="${COMMAND_LINE# }"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
+
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
+  LOG_FILE="${SCRATCH}/log"
+  trap 'clean_up "$?"' EXIT
+  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_interrupt 130' INT
+  trap 'report_interrupt 143' TERM
+  trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
+
+  if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_commands flock
+  enter_data_dir
+  use_bundled_tools
+  preflight
+
+  if is_dry_run; then
+    info 'Preflight checks passed. With --apply, this script will:'
+    apply
+    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
+    exit 3
+  fi
+  start_log "$*"
+  apply
+  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
+  info "Done. Next: ${NEXT}"
+}
+
+set -Eeuo pipefail
+shopt -s inherit_errexit || exit 69 # needs bash 4.4
+umask 077
+exec 3>&1
+SELF=$(realpath -- "$0")
+RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
+EXIT_HOOKS=()         # functions that are called with the exit status
+declare -A OPTIONS=() # the command line, by flag
+main "$@"
