@@ -40,6 +40,7 @@ join_cluster() {
   if ! api_get /v1/cluster/join-token >"${SCRATCH}/join-token"; then
     die 75 "${RECOVERY_API} returned no join token" 'run this script again in a minute'
   fi
+  # Change: POST <the API of the joining host>/v1/cluster/join
   run api_request "${DEADLINE_JOIN}" -S -w '\n%{http_code}' -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/join-token" "${api_url}/v1/cluster/join" || true
   http_status=$(tail -n 1 -- "${SCRATCH}/output")
