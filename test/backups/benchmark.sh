@@ -9,17 +9,21 @@ readonly MIB="${1:-2048}" ROUNDS="${2:-3}"
 # shellcheck source=test/backups/host.bash
 source test/backups/host.bash
 
+# Records elapsed and processor seconds. The latter leave out the etcd server, and hold up better on a busy machine.
 measure() {
-  local name="$1" TIMEFORMAT=%R
+  local name="$1" TIMEFORMAT='%R %U %S' elapsed processor
   sync -f "${WORK}"
-  if ! { time "${@:2}" >"${WORK}/output" 2>&1; } 2>>"${WORK}/${name}.seconds"; then
+  if ! { time "${@:2}" >"${WORK}/output" 2>&1; } 2>"${WORK}/time"; then
     cat "${WORK}/output"
     exit 1
   fi
-  echo "${name}: $(tail -n 1 "${WORK}/${name}.seconds") s, load $(cut -d ' ' -f 1 /proc/loadavg)"
+  read -r elapsed processor < <(awk '{ print $1, $2 + $3 }' "${WORK}/time")
+  echo "${elapsed}" >>"${WORK}/${name}.elapsed"
+  echo "${processor}" >>"${WORK}/${name}.processor"
+  echo "${name}: ${elapsed} s, ${processor} s of processor time, load $(cut -d ' ' -f 1 /proc/loadavg)"
 }
 
-get_median() { sort -n "${WORK}/$1.seconds" | sed -n "$(((ROUNDS + 1) / 2))p"; }
+get_median() { sort -n "${WORK}/$1.${clock}" | sed -n "$(((ROUNDS + 1) / 2))p"; }
 
 # Writes values of 4 MiB.
 fill_database() {
@@ -68,5 +72,8 @@ for ((round = 0; round < ROUNDS; round++)); do
   measure encrypted-recovery restore_on_new_machine "${WORK}"/saved/encrypted/*.age --identity "${WORK}/key"
 done
 
-for name in backup encrypted-backup; do report "${name}" save; done
-for name in recovery encrypted-recovery; do report "${name}" restore; done
+for clock in elapsed processor; do
+  echo "${clock} time:"
+  for name in backup encrypted-backup; do report "${name}" save; done
+  for name in recovery encrypted-recovery; do report "${name}" restore; done
+done

@@ -45,15 +45,13 @@ restore_off_host_copy() {
   local copy=("${WORK}"/remote/acme/*.age)
   bash "${WORK}/${BUNDLE}/01-prepare-on-host-1.sh" --apply --fenced host-2,host-3 --from "${copy[-1]}" \
     --identity "${WORK}/${key}" </dev/null || return
-  bash "${WORK}/${BUNDLE}/02-restore-on-host-1.sh" --apply </dev/null || return
-  start_control_plane >/dev/null
-  [[ "$(ctl get --print-value-only /databases/db1)" == 'known value' ]]
+  bash "${WORK}/${BUNDLE}/02-restore-on-host-1.sh" --apply </dev/null
 }
 
 get_verdict() { if ((status == 0)); then echo passes; else echo fails; fi; }
 
 assert_agreement() {
-  local name="$1" before_backup="$2" after_backup="$3" expected="$4" reason="$5" key='key' rehearsal
+  local name="$1" before_backup="$2" after_backup="$3" expected="$4" reason="$5" key='key' rehearsal error
   BUNDLE=stacked
   printf '%s\n' 'services:' '  host-1:' '    image: control-plane:v0.10.0' >"${stack}"
   eval "${before_backup}"
@@ -64,9 +62,15 @@ assert_agreement() {
   rehearsal=$(get_verdict)
   replace_machine
   run restore_off_host_copy
-  echo "${output}"
-  echo "# | ${name} | ${rehearsal} | $(get_verdict) |" >&3
+  error=$(sed -n "s,${WORK},,g; s/^[0-9:]*  ERROR//p" <<<"${output}")
+  echo "# | ${name} | ${rehearsal} | $(get_verdict)${error} |" >&3
   assert_equal "rehearsal ${rehearsal}, restore $(get_verdict)" "rehearsal ${expected}, restore ${expected}"
+  if [[ "${expected}" == 'passes' ]]; then
+    start_control_plane
+    assert_equal "$(ctl get --print-value-only /databases/db1)" 'known value'
+  else
+    refute_output --partial 'quorum is not lost' # a failure of the test's own making
+  fi
 }
 
 while IFS='|' read -r name before_backup after_backup expected reason; do

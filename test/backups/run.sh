@@ -4,6 +4,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 bash test/scripts/quick-jq.sh
+bash test/packages.sh .cache/uutils trixie rust-coreutils libc6 libgcc-s1 libselinux1 libpcre2-8-0 libonig5
 export BATS_LIB_PATH="${PWD}/node_modules"
 mkdir -p .cache
 status=0
