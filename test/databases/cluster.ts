@@ -46,7 +46,7 @@ export function createCluster() {
     /** Served in rotation instead of `database`. */
     samples: [] as Database[],
     reads: 0,
-    tasks: [] as object[],
+    tasks: [] as unknown[],
     task: { status: 'completed' },
     /** Fixed responses, by method and path. Status 0 drops the connection. */
     overrides: new Map<string, Response>(),

@@ -70,7 +70,7 @@ load case
   recovered host-3 'Log in to host-2' --swarm-token-file /root/manager-token
   recovered host-2 'run: bash recover.sh --writes-paused' --swarm-token-file /root/manager-token
   recover host-1 --yes
-  assert_refuses 78 'add --writes-paused'
+  assert_refuses 3 'add --writes-paused'
   assert_output --partial '3 of 3 servers are voting members'
   recovered host-1 'The recovery is finished' --writes-paused
   assert_output --partial 'Add host-2, host-3 to database app'
