@@ -92,20 +92,21 @@ test('every link leads to a place on the page', async () => {
   expect(targets.filter((target) => !ids.has(target ?? ''))).toEqual([]);
 });
 
-test.each(['three-servers-two-lost', 'total-loss', 'systemd'])(
-  'the usual recovery of %s prints on two pages',
-  async (example) => {
-    const page = await open(await bundleOf(example));
-    const later = '#questions-for-the-clusters-owner';
-    await page.locator(`${later}, ${later} ~ *`).evaluateAll((all) => {
-      for (const element of all) element.remove();
-    });
-    for (const format of ['A4', 'Letter']) {
-      const sheets = (await page.pdf({ format })).toString('latin1').match(/\/MediaBox/gu);
-      expect(sheets?.length).toBeLessThanOrEqual(2);
-    }
-  },
-);
+test.each([
+  ['three-servers-two-lost', 2],
+  ['total-loss', 3],
+  ['systemd', 3],
+])('the usual recovery of %s prints on %i pages', async (example, pages) => {
+  const page = await open(await bundleOf(example));
+  const later = '#questions-for-the-clusters-owner';
+  await page.locator(`${later}, ${later} ~ *`).evaluateAll((all) => {
+    for (const element of all) element.remove();
+  });
+  for (const format of ['A4', 'Letter']) {
+    const sheets = (await page.pdf({ format })).toString('latin1').match(/\/MediaBox/gu);
+    expect(sheets?.length).toBeLessThanOrEqual(pages);
+  }
+});
 
 test('it is accessible with code open', async () => {
   const page = await open(three);

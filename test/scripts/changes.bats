@@ -52,5 +52,5 @@ load case
   assert_ran ' rm -- /.*/snapshots/acme-host-1-.*tar$'
   assert_ran ' find .*/encrypted/ .* -delete$'
   assert_ran ' rsync .* backup@vault:acme/$'
-  assert_ran ' rclone copy .* vault:acme$'
+  assert_ran ' rclone copy .* vault:acme/$'
 }

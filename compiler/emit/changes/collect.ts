@@ -14,6 +14,9 @@ import { evaluateWord, expandText, type Scope, type Value } from './scope.ts';
 export const declarationPattern = /^(Change|Irreversible): (.*?)(?: \(([^()]*)\))?$/u;
 const conditionPattern = /^(When|Rarely): (.*)$/u;
 
+/** A variable may have the name of a function. */
+const takesVariableNames = /^(?:declare|local|mapfile|read|unset)$/u;
+
 /** A function, and the line of the script where its text starts. */
 interface PlacedFunction {
   readonly definition: BashFunction;
@@ -92,7 +95,7 @@ export function collectChanges({ main, library, constants, linesBefore }: Source
       assignVariables(node, path.scope);
       // Steps and probes are passed by name, followed by their arguments.
       for (const [index, { text }] of node.words.entries()) {
-        if (!isFunction(text)) continue;
+        if (!isFunction(text) || takesVariableNames.test(node.words[0]?.text ?? '')) continue;
         const parameters = node.words
           .slice(index + 1)
           .map((word) => evaluateWord(word, path.scope));

@@ -54,6 +54,10 @@ test('a change that names an empty setting is left out', () => {
   expect(list('step title copy')).toEqual([]);
 });
 
+test('a variable with the name of a function is not a call', () => {
+  expect(list('local stop other')).toEqual([]);
+});
+
 test('a step is named after the function that it passes on, and conditions apply only below them', () => {
   const changes = list("# When: it runs\nstep title start_job stop 'a'\nstep title stop 'b'");
   expect(formatChangeList(changes).split('\n')).toEqual([
