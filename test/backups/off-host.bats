@@ -65,7 +65,7 @@ load case
   mkdir -p "${WORK}/share" "${DATA}/plan-recovery"
   echo 'time 1' >"${DATA}/plan-recovery/off-host-copy"
   back_up 1 "is a directory on this host's own disk"
-  assert_equal "$(kept) $(ls "${WORK}/share")" '1 '
+  assert_equal "$(kept) $(ls "${WORK}/share")" '1 encrypted '
   assert [ ! -e "${DATA}/plan-recovery/off-host-copy" ]
   wrap findmnt 'if [[ "$*" == */share* ]]; then echo nfs4 nas.example.com:/backups; else real "$@"; fi'
   back_up

@@ -18,7 +18,7 @@ assert_read_like_yaml() {
       else for (const [key, item] of Object.entries(value ?? {})) print(Array.isArray(value) ? path : `${path}/${key}`, item);
     };
     print("", parse(readFileSync(0, "utf8"), { merge: true }));' <"${file}" \
-    | grep -v '^/notes' | sort | diff - <(read_stack_file "${file}" | sort)
+    | grep -vE '^(/notes|$)' | sort | diff - <(read_stack_file "${file}" | sort)
 }
 
 @test "block style, with comments, quotes, anchors, merges and text blocks" {

@@ -82,6 +82,13 @@ get_stack_values() {
 
 get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
 
+get_stack_image() {
+  local stack="$1"
+  local service
+  service=$(get_own_stack_path)
+  get_stack_values "${stack}" "${service}/image" | tail -n 1
+}
+
 # Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
 resolve_stack_paths() {
   local file path

@@ -34,9 +34,7 @@ get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.
 create_swarm() {
   local node_state address node stack_file
   stack_file=$(get_stack_file)
-  # When: the image is not on this machine
-  # Change: docker pull <image>
-  if [[ -n "${IMAGE_TO_PULL:-}" ]]; then run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${IMAGE_TO_PULL}"; fi
+  pull_missing_image
   install_archived_files
   # When: the stack file is missing
   # Change: write ${STACK_FILE} (from the backup)
@@ -59,6 +57,18 @@ create_swarm() {
   pin_service "${SERVICE}" "${node}"
   run touch -- plan-recovery/new-swarm
   run rm -- "${RUN_DIR}/deploying"
+}
+
+# Swarm would pull it only in phase 4, while the databases are down.
+pull_missing_image() {
+  local stack image
+  stack=$(read_stack_file "${STACK_SOURCE}")
+  image=$(get_stack_image "${stack}")
+  # When: the image is not on this machine
+  if [[ -n "${image}" ]] && ! has_image "${image}"; then
+    # Change: docker pull <image>
+    run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
+  fi
 }
 
 # There may be no registry. Relative paths start at the file's directory.
