@@ -32,7 +32,8 @@ test('finds the position and the last applied commit with the catalogs of Spock 
   const shell = $({ cwd: directory, quiet: true });
   await shell`${asUser} ${postgres}/initdb --no-sync data`;
 
-  const { stdout } = await $`source templates/functions/databases/progress.sh; get_progress_query`;
+  const printQuery = 'source templates/functions/databases/progress.sh; get_progress_query';
+  const { stdout } = await $`bash -c ${printQuery}`;
   const query = stdout.replaceAll('\n', ' ');
   const rename = 'ALTER TABLE spock.progress RENAME remote_lsn TO remote_commit_lsn';
   const input = `${[catalogs, query, rename, query].join('\n')}\n`;
