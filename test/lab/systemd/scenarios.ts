@@ -295,9 +295,17 @@ async function restoreBackupFromBeforeFailover(incident: Incident): Promise<void
   assert.equal(await isReplica(stale), 't', 'the old primary has promoted itself');
   note(`${stale.id} is held, and serves reads`);
   await bringBack(incident, [newest]);
-  const report = await runScript(incident, survivor, 'recover.sh --yes');
-  assert.match(report, /shop +ok +1\/1 +1\/1/u);
-  assert.deepEqual([await countRows(stale), await countRows(newest)], ['50000', '50000']);
+  for (const host of [newest, stale]) {
+    await until(
+      `all rows on ${host.id}`,
+      90,
+      async () => (await countRows(host)) === '50000' || null,
+    );
+  }
+  assert.deepEqual([await isReplica(stale), await isReplica(newest)], ['t', 'f']);
+  // Postgres only accepts the scripts' queries from the database's own hosts, and host-1 is none of them.
+  const report = await runScript(incident, survivor, 'recover.sh --yes --skip-verification shop');
+  assert.match(report, /shop +NOT VERIFIED/u);
   note(['both instances have all 50000 rows', ...findTable(report)].join('\n'));
   await assertRecovered(incident);
 }
