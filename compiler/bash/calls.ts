@@ -3,7 +3,7 @@
 import { type Outline, parseOutline } from './syntax.ts';
 
 /** A simple command. Its words keep their quotes. An output redirection is the command `> TARGET`. */
-export interface Call {
+interface Call {
   readonly words: readonly string[];
   /** Where it starts in the source. */
   readonly offset: number;

@@ -36,7 +36,7 @@ export function locateSections(script: string): Sections {
 }
 
 /** The code that is a script's own: without its header and constants, which only repeat the inventory. */
-export function getMainCode(script: string): string {
+function getMainCode(script: string): string {
   const generated = getGeneratedSection(script);
   const start = generated.search(/^# ---- main|^(?:#.*\n)*\w+\(\) /mu);
   return generated.slice(Math.max(0, start)).trimEnd();
