@@ -10,8 +10,10 @@
 #   is_contained   of a replica: whether the primary has its latest commits
 collect_evidence() {
   local database_file="$1"
-  local database name instances primaries instance
+  local database name instances primaries instance database_resources
   database=$(jq -r .id "${database_file}")
+  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
+  database_resources=$(get_database_resources "${database}") || return
   : >>"${SCRATCH}/evidence-${database}"
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")

@@ -23,7 +23,7 @@ describe_stopping_instances() {
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection name directory search_path="${PATH}"
-  resources=$(get_database_resources "${database}") || return
+  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
   connection=$(jq -er --arg id "${instance}" \
     '.["database.instance"][$id].connection_info // empty | "host=\(.PeerHost) port=\(.PeerPort)"' \
     <<<"${resources}") || return
