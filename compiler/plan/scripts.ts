@@ -155,7 +155,7 @@ const closingAdvice: Partial<Readonly<Record<Role, string>>> = {
   verify:
     'take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data',
   're-add': 'resume writes, and run bash recover.sh to verify again',
-  promote: 'run bash recover.sh on the recovery host',
+  promote: 'continue with bash recover.sh',
   'client-swarm': 'run bash recover.sh on the recovery host',
   snapshot: 'keep a copy of the backup outside this cluster',
   rehearse: 'nothing',

@@ -102,6 +102,13 @@ test.each<[string, string, 'primary' | 'replica', Answers | null]>([
   expectExit(await verify(), 75, new RegExp(`db2 +${status} `, 'u'), text);
 });
 
+test('on systemd, a database without an instance on this host is not verified, and not waited for', async () => {
+  const { cluster, call, read } = await startHost('systemd');
+  cluster.database.spec.nodes.shift();
+  expectExit(await call('verify', 'verify_databases'), 75, /db1 +NOT VERIFIED .* host-1 has no instance/u);
+  expect(read('clock')).toBe('0');
+});
+
 test('a database that is skipped is not verified, and passes', async () => {
   const { cluster, call } = await startWith('healthy-with-replicas');
   const result = await call('verify', "OPTIONS['--skip-verification']=db2; verify_databases");

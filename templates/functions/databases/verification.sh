@@ -18,6 +18,10 @@ get_database_row() {
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
     jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
     return
+  elif ! can_query_database "${file}"; then
+    jq -c --arg host "${HOST}" '{id, problems: [], is_final: true,
+      unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
+    return
   fi
   evidence=$(collect_evidence "${file}") || return
   if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then

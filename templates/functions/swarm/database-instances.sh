@@ -31,6 +31,8 @@ describe_stopping_instances() {
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
 }
 
+can_query_database() { true; }
+
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
 # network, so psql runs there with an instance's certificate, as Spock does.
 query_instance() {

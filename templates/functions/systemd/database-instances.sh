@@ -18,8 +18,14 @@ describe_stopping_instances() {
   echo "run \"systemctl stop 'patroni-${database}-n[0-9]*'\" on each of its hosts"
 }
 
-# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# hosts. The certificate comes from etcd, because this host may be a new machine.
+# The superuser may only connect from the database's own hosts.
+can_query_database() {
+  local database_file="$1"
+  jq -e --arg host "${HOST}" 'IN($host; .spec.nodes[].host_ids[])' "${database_file}" >/dev/null
+}
+
+# Prints the result of a query on any host's instance. The certificate comes from etcd, because this host may be a
+# new machine.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection name directory search_path="${PATH}"
