@@ -22,7 +22,7 @@ export function createReviewEmitter() {
 
   /** Shows the changes of `plan`, whose scripts were added first. */
   function* files(title: string, plan: Plan, templates: Templates): Generator<EmittedFile> {
-    yield add(emitReviewScript(plan, templates));
+    const reviewScript = add(emitReviewScript(plan, templates));
     const kinds = reader.kinds();
     const folder = kinds[0]?.paths[0]?.replace(/[^/]*$/u, '') ?? '';
     const examples = selectExamples(plan, folder);
@@ -37,6 +37,7 @@ export function createReviewEmitter() {
     yield { path: 'REVIEW.md', mode: 0o644, text: markdown };
     const html = emitReviewHtml(title, markdown, scripts, templates);
     yield { path: 'REVIEW.html', mode: 0o644, text: html };
+    yield reviewScript;
   }
 
   return { add, files };
