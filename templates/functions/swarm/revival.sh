@@ -139,7 +139,7 @@ revive_swarm() {
   # A revival that timed out may still take effect, and a second one would restart the containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "docker swarm init did not succeed: $(tail -n 1 -- "${SCRATCH}/output")"
+    warn "docker swarm init did not succeed: $(<"${SCRATCH}/output")"
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
