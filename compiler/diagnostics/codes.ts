@@ -393,7 +393,7 @@ export const codes = {
   ),
   BUN032: error(
     'bundle file is missing',
-    'A per-host archive omits only the scripts that plan.json assigns to other hosts. If any script for a host is present, all of them must be.',
+    'A per-host archive omits only REVIEW.html, and the scripts and documents of other hosts. If any script for a host is present, all of them must be.',
   ),
   BUN033: error(
     'file does not belong to the bundle',

@@ -15,7 +15,7 @@ test('a bundle has the plan, inventory, runbook and scripts, with the checksums 
     ...['plan.json', 'inventory.json'],
     ...planOf(declared).scripts.map(({ path }) => path),
     ...['recover.sh', 'set-up.sh', 'triage.sh', 'before/watch.sh', 'before/alerts.yml'],
-    ...['RUNBOOK.md', 'RUNBOOK.html', 'REVIEW.md', 'review.sh'],
+    ...['RUNBOOK.md', 'RUNBOOK.html', 'REVIEW.md', 'REVIEW.html', 'review.sh'],
     'SHA256SUMS',
   ]);
   expect(files.at(-1)?.path).toBe('SHA256SUMS');
@@ -44,6 +44,7 @@ test('a pre-incident bundle has a complete bundle for each candidate host', () =
     'set-up.sh',
     'triage.sh',
     'REVIEW.md',
+    'REVIEW.html',
     'review.sh',
     'SHA256SUMS',
   ]);

@@ -118,6 +118,7 @@ test('before an incident, each candidate gets a bundle that can be emitted on it
   expect(plan(['compile', file, '--out', out, '--no-lint']).status).toBe(0);
   expect(readdirSync(out).sort()).toEqual([
     'README.md',
+    'REVIEW.html',
     'REVIEW.md',
     'SHA256SUMS',
     'before',
