@@ -14,7 +14,6 @@ fi
 
 bash test/prerequisites.sh
 mkdir -p .cache
-rm -f .cache/matched-changes
 passed=0
 failed=0
 announce() { printf '\n== %s (after %d s)\n' "$1" "${SECONDS}"; }

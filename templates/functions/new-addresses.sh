@@ -100,7 +100,7 @@ get_corrected_inventory() {
 is_corrected_inventory_pending() {
   local corrected
   corrected=$(get_corrected_inventory)
-  [[ -n "${corrected}" && "${corrected}" != "$(cat plan-recovery/inventory.json 2>/dev/null)" ]]
+  [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
 }
 
 write_corrected_inventory() {

@@ -66,3 +66,11 @@ get_age() {
     echo unknown
   fi
 }
+
+# Succeeds until the uptime has reached a deadline.
+is_before() {
+  local deadline="$1"
+  local now
+  now=$(get_uptime)
+  ((now < deadline))
+}

@@ -8,7 +8,7 @@
 # `is_final` is reported at once, because waiting could only hide it.
 get_instance_rules() {
   # shellcheck disable=SC2016  # jq variables
-  echo '
+  printf '%s\n' '
     def problem($text): {kind: "problem", $text};
     def unknown($text): {kind: "unknown", $text};
     def excused($text): {kind: "excused", $text};
@@ -45,7 +45,7 @@ get_instance_rules() {
 # Prints jq definitions that judge the replication between primaries.
 get_replication_rules() {
   # shellcheck disable=SC2016  # jq variables
-  echo '
+  printf '%s\n' '
     def judge_subscription($provider; $had_failed):
       $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
       | "replication from \($from) to \($to)" as $subject
@@ -76,7 +76,7 @@ get_replication_rules() {
 assess_database() {
   local failed_before="$1" stopped="$2" lost="$3" quarantined="$4" held="$5"
   local rules
-  rules="$(get_instance_rules) $(get_replication_rules)"
+  rules=$(get_instance_rules && get_replication_rules)
   # shellcheck disable=SC2016  # jq variables
   jq -nc --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" \
     --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${rules}"'

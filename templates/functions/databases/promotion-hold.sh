@@ -43,7 +43,9 @@ record_restored_leaders() {
 
 is_held() {
   local node="$1"
-  [[ "$(jq -r .leader <<<"${node}")" == "$(get_hold_name)" ]]
+  local name
+  name=$(get_hold_name)
+  jq -e --arg name "${name}" '.leader == $name' <<<"${node}" >/dev/null
 }
 
 # Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.

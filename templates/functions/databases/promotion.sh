@@ -13,7 +13,7 @@ release_promotion_holds() {
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
       verdict=$(assess_hold "${scope}")
-      if [[ "$(jq -r .outcome <<<"${verdict}")" == 'starting' ]] && (($(get_uptime) < deadline)); then continue; fi
+      if jq -e '.outcome == "starting"' <<<"${verdict}" >/dev/null && is_before "${deadline}"; then continue; fi
       settle_hold "${scope}" "${verdict}"
       scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
     done
@@ -141,7 +141,8 @@ promote_winner() {
   winner=$(jq -r .winner.id <<<"${verdict}")
   instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
   for instance in ${instances}; do
-    host=$(get_controlling_host "$(jq -r .host <<<"${instance}")")
+    host=$(jq -r .host <<<"${instance}")
+    host=$(get_controlling_host "${host}")
     # Rarely: --promote names one of two instances with commits of their own
     if [[ "${host}" == "${HOST}" ]]; then
       quarantine_running_instance "${scope}" "${instance}"
@@ -170,28 +171,28 @@ report_hold() {
     def hosts: map(.host) | unique | join(",");
     def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
       + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
-    def set_aside: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
+    def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
 
     if .outcome == "promote" then
       "Promoting \(.winner | describe)",
-      (.left_out + .outdated | select(. != []) | "Data loss: \(set_aside)")
+      (.left_out + .outdated | select(. != []) | "Data loss: \(describe_loss)")
     elif .outcome == "diverged" then
       "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
       "  \(.answered[] | describe)",
       "Choose one, for example: bash recover.sh --promote \(.winner.id)",
-      "  \(.outdated | set_aside)"
+      "  \(.outdated | describe_loss)"
     elif .outcome == "starting" then
       "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
       "  Once it runs, run bash recover.sh on its host",
       (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
-        "  \(.missing | set_aside)")
+        "  \(.missing | describe_loss)")
     else
       "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
       "  Start it, and run bash recover.sh on its host",
       (.missing | map(select(.host != $recovery_host)) | select(. != [])
         | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
       (select(.missing != .silent or .answered != [])
-        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | set_aside)")
+        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
     end' <<<"${verdict}")
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }

@@ -112,15 +112,15 @@ probe_own_commits() {
 # end of the WAL and if it cannot read it, so it must first find a record before that position.
 probe_wal_tail() {
   local instance="$1" directory="$2"
-  local timeline position segment_start status=0
+  local timeline position segment_start promoted_at status=0
   timeline=$(jq -r .timeline <<<"${instance}")
   position=$(jq -r .position <<<"${instance}")
-  segment_start=$(((position - 1) / 16777216 * 16777216))
-  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
-    --start "$(format_lsn "${segment_start}")" >/dev/null 2>&1; then
-    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
-      --start "$(format_lsn "${position}")" --rmgr Transaction >/dev/null 2>&1 || status=$?
-  fi
+  segment_start=$(format_lsn "$(((position - 1) / 16777216 * 16777216))")
+  promoted_at=$(format_lsn "${position}")
+  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${segment_start}"; then
+    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${promoted_at}" \
+      --rmgr Transaction || status=$?
+  fi >/dev/null 2>&1
   if ((status == 1)); then echo none; else echo possible; fi
 }
 

@@ -14,15 +14,15 @@ list_repairs() {
 
 # Prints the rows of the final table.
 build_database_report() {
-  local rows row database voters set_aside follow_ups repairs unknown advice
+  local rows row database voters remote_notes follow_ups repairs unknown advice
   rows=$(prove_databases)
   if [[ -n "${rows}" ]]; then
     voters=$(get_voters)
-    set_aside=$(get_keys_below plan-recovery/repairs/)
+    remote_notes=$(get_keys_below plan-recovery/repairs/)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
       follow_ups=$(list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}")
-      row=$(jq -c --argjson notes "${set_aside}" \
+      row=$(jq -c --argjson notes "${remote_notes}" \
         '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
       repairs=$(list_repairs "${row}")
       jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \

@@ -4,7 +4,7 @@
 # Sets OUTDATED to a line SCOPE INSTANCE HOST for each instance, other than the primary, of a node whose primary may
 # have changed since the restore.
 select_outdated_instances() {
-  local current=''
+  local current='' hold
   OUTDATED=''
   if ! has_marker nodes; then return 0; fi
   if has_marker outdated; then
@@ -15,10 +15,11 @@ select_outdated_instances() {
     if is_listening "${RECOVERY_ETCD}" && load_credentials "${DATA_DIR}"; then
       current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null) || current=''
     fi
-    OUTDATED=$(jq -r --arg hold "$(get_hold_name)" --slurpfile current <(echo "${current}") '
-      . as $before | .scope as $scope | ($current | map(select(.scope == $scope))[0]) as $now
+    hold=$(get_hold_name)
+    OUTDATED=$(jq -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" '
+      . as $current | $restored[] as $before | ($current | map(select(.scope == $before.scope))[0]) as $now
       | select($now.leader == null or ($now.leader | IN($hold, $before.leader) | not))
-      | ($now // .).instances[] | select(.id != $now.leader) | "\($scope) \(.id) \(.host)"' "${RUN_DIR}/nodes")
+      | ($now // $before).instances[] | select(.id != $now.leader) | "\(.scope) \(.id) \(.host)"' <<<"${current}")
   fi
 }
 

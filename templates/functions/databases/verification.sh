@@ -49,7 +49,7 @@ prove_databases() {
       row=$(get_database_row "${database}" 2>/dev/null) || row=''
       if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
         echo "${row}"
-      elif (($(get_uptime) < deadline)); then
+      elif is_before "${deadline}"; then
         pending+="${pending:+ }${database}"
       elif [[ -n "${row}" ]]; then
         echo "${row}"
