@@ -33,11 +33,11 @@
 #    2541   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
 #    2526 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
-#    3018   docker pull <image>  [if the image is not on this machine]
+#    3052   docker pull <image>  [if the image is not on this machine]
 #    2117   write <path>  (each other file of the backup that is missing here)
-#    3028 ! docker swarm init --advertise-addr <address>
-#    3034   docker node update --availability drain <node>
-#    3036   docker stack deploy --resolve-image never --compose-file - control-plane
+#    3029 ! docker swarm init --advertise-addr <address>
+#    3035   docker node update --availability drain <node>
+#    3037   docker stack deploy --resolve-image never --compose-file - control-plane
 #    2313   docker service scale <service>=0
 #    2348   docker service update ... --constraint-add node.id==<node> control-plane_host-1
 #    2351 ! docker node demote <old node>
@@ -2525,7 +2525,7 @@ revive_swarm() {
   # A revival that timed out may still take effect, and a second one would restart the containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "docker swarm init did not succeed: $(tail -n 1 -- "${SCRATCH}/output")"
+    warn "docker swarm init did not succeed: $(<"${SCRATCH}/output")"
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
@@ -2805,12 +2805,10 @@ get_image_tag() {
   if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
 }
 
-# Sets IMAGE_TO_PULL if the image has to come from a registry.
 require_stack_image() {
   local stack="$1"
-  local service image running tag
-  service=$(get_own_stack_path)
-  image=$(get_stack_values "${stack}" "${service}/image" | tail -n 1)
+  local image running tag
+  image=$(get_stack_image "${stack}")
   if [[ -z "${image}" ]]; then return; fi
   running=$(get_recorded .image)
   if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
@@ -2818,10 +2816,8 @@ require_stack_image() {
     require_version_of_backup 'the stack file' "${tag}"
   fi
 
-  if ! is_new_machine_view && has_image "${image}"; then
+  if { ! is_new_machine_view && has_image "${image}"; } || is_in_registry "${image}"; then
     return
-  elif is_in_registry "${image}"; then
-    IMAGE_TO_PULL="${image}"
   elif has_image "${image}"; then
     warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
   else
@@ -2920,6 +2916,13 @@ get_stack_values() {
 
 get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
 
+get_stack_image() {
+  local stack="$1"
+  local service
+  service=$(get_own_stack_path)
+  get_stack_values "${stack}" "${service}/image" | tail -n 1
+}
+
 # Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
 resolve_stack_paths() {
   local file path
@@ -3014,9 +3017,7 @@ get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.
 create_swarm() {
   local node_state address node stack_file
   stack_file=$(get_stack_file)
-  # When: the image is not on this machine
-  # Change: docker pull <image>
-  if [[ -n "${IMAGE_TO_PULL:-}" ]]; then run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${IMAGE_TO_PULL}"; fi
+  pull_missing_image
   install_archived_files
   # When: the stack file is missing
   # Change: write ${STACK_FILE} (from the backup)
@@ -3039,6 +3040,18 @@ create_swarm() {
   pin_service "${SERVICE}" "${node}"
   run touch -- plan-recovery/new-swarm
   run rm -- "${RUN_DIR}/deploying"
+}
+
+# Swarm would pull it only in phase 4, while the databases are down.
+pull_missing_image() {
+  local stack image
+  stack=$(read_stack_file "${STACK_SOURCE}")
+  image=$(get_stack_image "${stack}")
+  # When: the image is not on this machine
+  if [[ -n "${image}" ]] && ! has_image "${image}"; then
+    # Change: docker pull <image>
+    run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
+  fi
 }
 
 # There may be no registry. Relative paths start at the file's directory.

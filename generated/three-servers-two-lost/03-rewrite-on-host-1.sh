@@ -24,12 +24,12 @@
 #     159   etcdctl alarm disarm  [rarely, if etcd had reached its quota]
 #     125   etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)
 #   hold_promotions:  [if a database node has replicas]
-#    1174   etcdctl put plan-recovery/holds/<node> ...
-#    1176   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
-#    1179   etcdctl del --prefix /patroni/<node>/members/
-#    1181   etcdctl del /patroni/<node>/failover
-#    1201   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1203   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1176   etcdctl put plan-recovery/holds/<node> ...
+#    1178   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
+#    1181   etcdctl del --prefix /patroni/<node>/members/
+#    1183   etcdctl del /patroni/<node>/failover
+#    1203   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1205   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #   invalidate_auth_tokens:
 #     135   etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)
 #   stop_restored_etcd:
@@ -1160,7 +1160,9 @@ record_restored_leaders() {
 
 is_held() {
   local node="$1"
-  [[ "$(jq -r .leader <<<"${node}")" == "$(get_hold_name)" ]]
+  local name
+  name=$(get_hold_name)
+  jq -e --arg name "${name}" '.leader == $name' <<<"${node}" >/dev/null
 }
 
 # Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.

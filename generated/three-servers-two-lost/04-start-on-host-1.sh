@@ -18,38 +18,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_service:
-#    2236   docker service update --replicas 1 ... control-plane_host-1
+#    2245   docker service update --replicas 1 ... control-plane_host-1
 #   hold_returning_servers:
-#    2075   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
+#    2084   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
 #   publish_recovery:
 #     179   etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup was restored]
 #     182   etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)
 #   restore_database_services:  [rarely, if phase 1 has created a new Swarm]
-#    1925   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    1876   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    1934   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    1885   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
-#    1207   etcdctl put plan-recovery/repairs/<instance> ...
+#    1215   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
-#    1365   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1367   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1370   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1372   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2092   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2118   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1740   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1742   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1684   etcdctl user grant-role instance-<instance> ...
-#    1686   etcdctl del plan-recovery/quarantine/<instance>
-#    1833   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1835   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1546   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1402   etcdctl del plan-recovery/holds/<node>
-#    1626   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1628   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2105   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1626   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1628   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1389 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    1373   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1375   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1378   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1380   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2101   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2127   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1749   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1751   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1693   etcdctl user grant-role instance-<instance> ...
+#    1695   etcdctl del plan-recovery/quarantine/<instance>
+#    1842   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1844   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1554   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1410   etcdctl del plan-recovery/holds/<node>
+#    1635   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1637   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2114   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1635   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1637   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1397 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1053,6 +1053,14 @@ die_waiting() {
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
+# Succeeds until the uptime has reached a deadline.
+is_before() {
+  local deadline="$1"
+  local now
+  now=$(get_uptime)
+  ((now < deadline))
+}
+
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
   local architecture expected found folder
@@ -1438,7 +1446,7 @@ release_promotion_holds() {
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
       verdict=$(assess_hold "${scope}")
-      if [[ "$(jq -r .outcome <<<"${verdict}")" == 'starting' ]] && (($(get_uptime) < deadline)); then continue; fi
+      if jq -e '.outcome == "starting"' <<<"${verdict}" >/dev/null && is_before "${deadline}"; then continue; fi
       settle_hold "${scope}" "${verdict}"
       scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
     done
@@ -1560,7 +1568,8 @@ promote_winner() {
   winner=$(jq -r .winner.id <<<"${verdict}")
   instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
   for instance in ${instances}; do
-    host=$(get_controlling_host "$(jq -r .host <<<"${instance}")")
+    host=$(jq -r .host <<<"${instance}")
+    host=$(get_controlling_host "${host}")
     # Rarely: --promote names one of two instances with commits of their own
     if [[ "${host}" == "${HOST}" ]]; then
       quarantine_running_instance "${scope}" "${instance}"
@@ -1589,28 +1598,28 @@ report_hold() {
     def hosts: map(.host) | unique | join(",");
     def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
       + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
-    def set_aside: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
+    def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
 
     if .outcome == "promote" then
       "Promoting \(.winner | describe)",
-      (.left_out + .outdated | select(. != []) | "Data loss: \(set_aside)")
+      (.left_out + .outdated | select(. != []) | "Data loss: \(describe_loss)")
     elif .outcome == "diverged" then
       "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
       "  \(.answered[] | describe)",
       "Choose one, for example: bash recover.sh --promote \(.winner.id)",
-      "  \(.outdated | set_aside)"
+      "  \(.outdated | describe_loss)"
     elif .outcome == "starting" then
       "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
       "  Once it runs, run bash recover.sh on its host",
       (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
-        "  \(.missing | set_aside)")
+        "  \(.missing | describe_loss)")
     else
       "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
       "  Start it, and run bash recover.sh on its host",
       (.missing | map(select(.host != $recovery_host)) | select(. != [])
         | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
       (select(.missing != .silent or .answered != [])
-        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | set_aside)")
+        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
     end' <<<"${verdict}")
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }
@@ -1714,15 +1723,15 @@ probe_own_commits() {
 # end of the WAL and if it cannot read it, so it must first find a record before that position.
 probe_wal_tail() {
   local instance="$1" directory="$2"
-  local timeline position segment_start status=0
+  local timeline position segment_start promoted_at status=0
   timeline=$(jq -r .timeline <<<"${instance}")
   position=$(jq -r .position <<<"${instance}")
-  segment_start=$(((position - 1) / 16777216 * 16777216))
-  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
-    --start "$(format_lsn "${segment_start}")" >/dev/null 2>&1; then
-    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
-      --start "$(format_lsn "${position}")" --rmgr Transaction >/dev/null 2>&1 || status=$?
-  fi
+  segment_start=$(format_lsn "$(((position - 1) / 16777216 * 16777216))")
+  promoted_at=$(format_lsn "${position}")
+  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${segment_start}"; then
+    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${promoted_at}" \
+      --rmgr Transaction || status=$?
+  fi >/dev/null 2>&1
   if ((status == 1)); then echo none; else echo possible; fi
 }
 
@@ -1799,7 +1808,7 @@ query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection containers
   local -a psql_command
-  resources=$(get_database_resources "${database}") || return
+  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
   connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
     | "host=\(.PeerHost) port=\(.PeerPort) "
       + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \

@@ -19,45 +19,45 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#    2191 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm]
-#    2193   POST http://docker/swarm/join  (on Docker's socket)
+#    2200 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm]
+#    2202   POST http://docker/swarm/join  (on Docker's socket)
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
-#    2243   docker service update ... --constraint-add node.id==<node> control-plane_host-3
-#    2246 ! docker node demote <old node>
-#    2248 ! docker node rm --force <old node>
+#    2252   docker service update ... --constraint-add node.id==<node> control-plane_host-3
+#    2255 ! docker node demote <old node>
+#    2257 ! docker node rm --force <old node>
 #   leave_old_cluster:
-#    2378   docker kill <container>  (of control-plane_host-3)
+#    2387   docker kill <container>  (of control-plane_host-3)
 #     487   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
 #     240   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
 #     556   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
 #   start_member:
-#    2392   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-3  [rarely, if a rollback has scaled it down]
+#    2401   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-3  [rarely, if a rollback has scaled it down]
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
-#    1949   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    1900   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    1958   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    1909   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
-#    1232   etcdctl put plan-recovery/repairs/<instance> ...
+#    1240   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
-#    1390   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1392   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1395   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1397   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2079   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2105   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1765   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1767   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1709   etcdctl user grant-role instance-<instance> ...
-#    1711   etcdctl del plan-recovery/quarantine/<instance>
-#    1857   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1859   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1571   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1427   etcdctl del plan-recovery/holds/<node>
-#    1651   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1653   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2092   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1651   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1653   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1414 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    1398   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1400   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1403   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1405   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2088   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2114   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1774   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1776   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1718   etcdctl user grant-role instance-<instance> ...
+#    1720   etcdctl del plan-recovery/quarantine/<instance>
+#    1866   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1868   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1579   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1435   etcdctl del plan-recovery/holds/<node>
+#    1660   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1662   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2101   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1660   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1662   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1422 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1078,6 +1078,14 @@ die_waiting() {
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
+# Succeeds until the uptime has reached a deadline.
+is_before() {
+  local deadline="$1"
+  local now
+  now=$(get_uptime)
+  ((now < deadline))
+}
+
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
   local architecture expected found folder
@@ -1463,7 +1471,7 @@ release_promotion_holds() {
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
       verdict=$(assess_hold "${scope}")
-      if [[ "$(jq -r .outcome <<<"${verdict}")" == 'starting' ]] && (($(get_uptime) < deadline)); then continue; fi
+      if jq -e '.outcome == "starting"' <<<"${verdict}" >/dev/null && is_before "${deadline}"; then continue; fi
       settle_hold "${scope}" "${verdict}"
       scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
     done
@@ -1585,7 +1593,8 @@ promote_winner() {
   winner=$(jq -r .winner.id <<<"${verdict}")
   instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
   for instance in ${instances}; do
-    host=$(get_controlling_host "$(jq -r .host <<<"${instance}")")
+    host=$(jq -r .host <<<"${instance}")
+    host=$(get_controlling_host "${host}")
     # Rarely: --promote names one of two instances with commits of their own
     if [[ "${host}" == "${HOST}" ]]; then
       quarantine_running_instance "${scope}" "${instance}"
@@ -1614,28 +1623,28 @@ report_hold() {
     def hosts: map(.host) | unique | join(",");
     def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
       + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
-    def set_aside: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
+    def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
 
     if .outcome == "promote" then
       "Promoting \(.winner | describe)",
-      (.left_out + .outdated | select(. != []) | "Data loss: \(set_aside)")
+      (.left_out + .outdated | select(. != []) | "Data loss: \(describe_loss)")
     elif .outcome == "diverged" then
       "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
       "  \(.answered[] | describe)",
       "Choose one, for example: bash recover.sh --promote \(.winner.id)",
-      "  \(.outdated | set_aside)"
+      "  \(.outdated | describe_loss)"
     elif .outcome == "starting" then
       "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
       "  Once it runs, run bash recover.sh on its host",
       (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
-        "  \(.missing | set_aside)")
+        "  \(.missing | describe_loss)")
     else
       "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
       "  Start it, and run bash recover.sh on its host",
       (.missing | map(select(.host != $recovery_host)) | select(. != [])
         | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
       (select(.missing != .silent or .answered != [])
-        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | set_aside)")
+        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
     end' <<<"${verdict}")
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }
@@ -1739,15 +1748,15 @@ probe_own_commits() {
 # end of the WAL and if it cannot read it, so it must first find a record before that position.
 probe_wal_tail() {
   local instance="$1" directory="$2"
-  local timeline position segment_start status=0
+  local timeline position segment_start promoted_at status=0
   timeline=$(jq -r .timeline <<<"${instance}")
   position=$(jq -r .position <<<"${instance}")
-  segment_start=$(((position - 1) / 16777216 * 16777216))
-  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
-    --start "$(format_lsn "${segment_start}")" >/dev/null 2>&1; then
-    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
-      --start "$(format_lsn "${position}")" --rmgr Transaction >/dev/null 2>&1 || status=$?
-  fi
+  segment_start=$(format_lsn "$(((position - 1) / 16777216 * 16777216))")
+  promoted_at=$(format_lsn "${position}")
+  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${segment_start}"; then
+    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${promoted_at}" \
+      --rmgr Transaction || status=$?
+  fi >/dev/null 2>&1
   if ((status == 1)); then echo none; else echo possible; fi
 }
 
@@ -1823,7 +1832,7 @@ query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection containers
   local -a psql_command
-  resources=$(get_database_resources "${database}") || return
+  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
   connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
     | "host=\(.PeerHost) port=\(.PeerPort) "
       + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \

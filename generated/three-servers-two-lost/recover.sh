@@ -140,7 +140,8 @@ main() {
       fi
       if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
       if [[ "${role}" == 'remove' ]] && is_listed "${subject}" "${OPTIONS[--reattach]:-}"; then
-        hand_over "$(find_row "${subject}" reattach)"
+        next=$(find_row "${subject}" reattach)
+        hand_over "${next}"
       fi
       # These scripts release what they can, but take no decision from the operator.
       if [[ "${LAST_APPLIED}" == "${script}" && -n "${OPTIONS[--promote]:-}${OPTIONS[--also]:-}" ]] \
@@ -172,9 +173,10 @@ conclude() {
   if ! is_one_of "${role}" '' re-add verify clients; then
     hand_over "${next}"
   elif [[ -n "${POSTPONED}" ]]; then
-    finish 78 stopped "The databases lack instances: ${POSTPONED} stopped. Follow its advice above." "${POSTPONED}"
+    finish 3 here "The databases lack instances: ${POSTPONED} stopped. Follow its advice above." "${POSTPONED}"
   elif ((${#AWAITED[@]} > 0)); then
-    hand_over "$(find_row "${AWAITED[0]}" join client-clear)"
+    next=$(find_row "${AWAITED[0]}" join client-clear)
+    hand_over "${next}"
   elif [[ -n "${next}" ]]; then
     hand_over "${next}"
   elif [[ -n "${OPTIONS[--database]:-}" ]]; then
@@ -201,6 +203,13 @@ is_retired() {
   local host="$1"
   local retired
   is_removed "${host}" && retired=$(list_recorded retired) && is_listed "${host}" "${retired}"
+}
+
+can_reattach() {
+  local host="$1"
+  local row
+  row=$(find_row "${host}" reattach)
+  [[ -n "${row}" ]] && ! is_gone "${host}"
 }
 
 # Prints the row of the script with one of these roles that is about a host, or nothing.
@@ -263,7 +272,7 @@ require_valid_host_options() {
   for host in ${named//,/ }; do
     if [[ "${host}" == "${HOST}" ]] || ! is_one_of "${host}" "${HOSTS[@]}"; then
       die 64 "${host} is not one of the other hosts" "the hosts are: ${HOSTS[*]}"
-    elif is_listed "${host}" "${OPTIONS[--reattach]:-}" && { is_gone "${host}" || [[ -z "$(find_row "${host}" reattach)" ]]; }; then
+    elif is_listed "${host}" "${OPTIONS[--reattach]:-}" && ! can_reattach "${host}"; then
       die 64 "${host} cannot be reattached: it is gone, a client host, or has no script for that" "use --gone ${host}"
     fi
   done
@@ -483,13 +492,14 @@ confirm_script() {
 show_restore_phases() {
   local row script role
   # shellcheck disable=SC2034  # read by show_changes
-  local RUN_DIR="plan-recovery/${PLAN}-<n>" RECOVERY_ID="${PLAN}-<n>.<random>"
+  local RUN_DIR="plan-recovery/${PLAN}-<n>" RECOVERY_ID="${PLAN}-<n>.<random>" title
   info 'Phases 2 to 4 follow without a pause:'
   for row in "${SCRIPTS[@]}"; do
     read -r script role _ <<<"${row}"
     if ! is_one_of "${role}" restore rewrite start; then continue; fi
     if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
-    info "  $(sed -n '2s/^# //p' -- "${script}")"
+    title=$(sed -n '2s/^# //p' -- "${script}")
+    info "  ${title}"
     show_changes "${script}"
   done
 }
@@ -613,16 +623,18 @@ list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA25
 
 # Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. A file name does not tell its host, whose ID may contain -on-.
 load_bundle_contents() {
-  local plan host path
+  local plan scripts host path
   declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
-  mapfile -t LISTED_FILES < <(cut -c 67- SHA256SUMS)
+  mapfile -t LISTED_FILES <SHA256SUMS
+  LISTED_FILES=("${LISTED_FILES[@]#*  }")
   for plan in plan.json */plan.json; do
     if [[ ! -f "${plan}" ]]; then continue; fi
-    while read -r host path; do
+    scripts=$(list_planned_scripts "${plan}")
+    while read -r host path && [[ -n "${path}" ]]; do
       path="${plan%plan.json}${path}"
       HOST_OF_SCRIPT["${path}"]="${host}"
       if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
-    done < <(list_planned_scripts "${plan}")
+    done <<<"${scripts}"
   done
 }
 

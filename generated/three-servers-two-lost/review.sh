@@ -46,11 +46,13 @@ report_mismatch() {
 
 check_manifest() {
   local line
-  while IFS= read -r line || [[ -n "${line}" ]]; do
+  local -a lines
+  mapfile -t lines <SHA256SUMS
+  for line in "${lines[@]}"; do
     if [[ ! "${line}" =~ ^[0-9a-f]{64}"  "[^/] || "/${line:66}/" == */../* ]]; then
       report_mismatch SHA256SUMS "line ${line@Q} is invalid"
     fi
-  done <SHA256SUMS
+  done
 }
 
 check_missing_files() {
@@ -87,14 +89,16 @@ check_checksums() {
 
 # Root runs these scripts, so nobody else may change them.
 check_modes() {
-  local mode path expected
-  while IFS=' ' read -r -d '' mode path; do
+  local modes mode path expected
+  # A name with a line break is not part of any bundle, and has been reported as such.
+  modes=$(find . -type f ! -path $'*\n*' -printf '%m %P\n')
+  while IFS=' ' read -r mode path; do
     expected=644
     if [[ "${path}" == *.sh || "${path}" =~ ^tools/[^/]+/[^/]+$ ]]; then expected=755; fi
     if ((8#${mode} & 8#6002 || !(8#${mode} & 8#111) != !(8#${expected} & 8#111))); then
       report_mismatch "${path}" "its mode is ${mode}; run chmod ${expected} on it"
     fi
-  done < <(find . -type f -printf '%m %P\0')
+  done <<<"${modes}"
 }
 
 # Reviewers read each shared function, and the runtime, once. So every copy must be identical.
@@ -128,16 +132,18 @@ list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA25
 
 # Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. A file name does not tell its host, whose ID may contain -on-.
 load_bundle_contents() {
-  local plan host path
+  local plan scripts host path
   declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
-  mapfile -t LISTED_FILES < <(cut -c 67- SHA256SUMS)
+  mapfile -t LISTED_FILES <SHA256SUMS
+  LISTED_FILES=("${LISTED_FILES[@]#*  }")
   for plan in plan.json */plan.json; do
     if [[ ! -f "${plan}" ]]; then continue; fi
-    while read -r host path; do
+    scripts=$(list_planned_scripts "${plan}")
+    while read -r host path && [[ -n "${path}" ]]; do
       path="${plan%plan.json}${path}"
       HOST_OF_SCRIPT["${path}"]="${host}"
       if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
-    done < <(list_planned_scripts "${plan}")
+    done <<<"${scripts}"
   done
 }
 

@@ -91,16 +91,18 @@ list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA25
 
 # Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. A file name does not tell its host, whose ID may contain -on-.
 load_bundle_contents() {
-  local plan host path
+  local plan scripts host path
   declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
-  mapfile -t LISTED_FILES < <(cut -c 67- SHA256SUMS)
+  mapfile -t LISTED_FILES <SHA256SUMS
+  LISTED_FILES=("${LISTED_FILES[@]#*  }")
   for plan in plan.json */plan.json; do
     if [[ ! -f "${plan}" ]]; then continue; fi
-    while read -r host path; do
+    scripts=$(list_planned_scripts "${plan}")
+    while read -r host path && [[ -n "${path}" ]]; do
       path="${plan%plan.json}${path}"
       HOST_OF_SCRIPT["${path}"]="${host}"
       if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
-    done < <(list_planned_scripts "${plan}")
+    done <<<"${scripts}"
   done
 }
 

@@ -105,7 +105,11 @@ test.each<[string, string, 'primary' | 'replica', Answers | null]>([
 test('on systemd, a database without an instance on this host is not verified, and not waited for', async () => {
   const { cluster, call, read } = await startHost('systemd');
   cluster.database.spec.nodes.shift();
-  expectExit(await call('verify', 'verify_databases'), 75, /db1 +NOT VERIFIED .* host-1 has no instance/u);
+  expectExit(
+    await call('verify', 'verify_databases'),
+    75,
+    /db1 +NOT VERIFIED .* host-1 has no instance/u,
+  );
   expect(read('clock')).toBe('0');
 });
 

@@ -2316,12 +2316,10 @@ get_image_tag() {
   if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
 }
 
-# Sets IMAGE_TO_PULL if the image has to come from a registry.
 require_stack_image() {
   local stack="$1"
-  local service image running tag
-  service=$(get_own_stack_path)
-  image=$(get_stack_values "${stack}" "${service}/image" | tail -n 1)
+  local image running tag
+  image=$(get_stack_image "${stack}")
   if [[ -z "${image}" ]]; then return; fi
   running=$(get_recorded .image)
   if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
@@ -2329,10 +2327,8 @@ require_stack_image() {
     require_version_of_backup 'the stack file' "${tag}"
   fi
 
-  if ! is_new_machine_view && has_image "${image}"; then
+  if { ! is_new_machine_view && has_image "${image}"; } || is_in_registry "${image}"; then
     return
-  elif is_in_registry "${image}"; then
-    IMAGE_TO_PULL="${image}"
   elif has_image "${image}"; then
     warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
   else
@@ -2430,6 +2426,13 @@ get_stack_values() {
 }
 
 get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
+
+get_stack_image() {
+  local stack="$1"
+  local service
+  service=$(get_own_stack_path)
+  get_stack_values "${stack}" "${service}/image" | tail -n 1
+}
 
 # Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
 resolve_stack_paths() {

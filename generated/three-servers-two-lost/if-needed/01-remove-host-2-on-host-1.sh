@@ -1908,7 +1908,7 @@ query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection containers
   local -a psql_command
-  resources=$(get_database_resources "${database}") || return
+  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
   connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
     | "host=\(.PeerHost) port=\(.PeerPort) "
       + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \

@@ -20,24 +20,26 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:
-#    1204 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm]
-#    1206   POST http://docker/swarm/join  (on Docker's socket)
+#    1207 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm]
+#    1209   POST http://docker/swarm/join  (on Docker's socket)
 #   pin_service_here:
-#    1291   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    1294 ! docker node demote <old node>
-#    1296 ! docker node rm --force <old node>
+#    1294   docker service update ... --constraint-add node.id==<node> control-plane_host-2
+#    1297 ! docker node demote <old node>
+#    1299 ! docker node rm --force <old node>
 #   stop_service:
-#    1424   docker service scale control-plane_host-2=0
-#    1446   docker kill <container>  (of control-plane_host-2)
+#    1427   docker service scale control-plane_host-2=0
+#    1449   docker kill <container>  (of control-plane_host-2)
 #   clear_server:
-#     456   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
-#     404   mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
+#     458   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
+#     406   mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
 #   set_old_instances_aside:  [rarely, if a removed host joins with its old disk]
-#    1019   mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...
+#    1022   mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...
 #   apply_new_address:  [rarely, if --address is given]
-#    1242   docker service update --env-add PGEDGE_PEER_ADDRESSES=<new address> ... control-plane_host-2
+#    1245   docker service update --env-add PGEDGE_PEER_ADDRESSES=<new address> ... control-plane_host-2
 #   start_service:
-#    1452   docker service update --replicas 1 ... control-plane_host-2
+#    1455   docker service update --replicas 1 ... control-plane_host-2
+#   join_cluster:
+#     513   POST <the API of the joining host>/v1/cluster/join
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -508,6 +510,7 @@ join_cluster() {
   if ! api_get /v1/cluster/join-token >"${SCRATCH}/join-token"; then
     die 75 "${RECOVERY_API} returned no join token" 'run this script again in a minute'
   fi
+  # Change: POST <the API of the joining host>/v1/cluster/join
   run api_request "${DEADLINE_JOIN}" -S -w '\n%{http_code}' -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/join-token" "${api_url}/v1/cluster/join" || true
   http_status=$(tail -n 1 -- "${SCRATCH}/output")

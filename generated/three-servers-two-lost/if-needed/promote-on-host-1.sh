@@ -23,29 +23,29 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1086   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1088   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1095   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1097   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   promote_held_nodes:
-#     644   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#     646   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#     649   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#     651   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    1146   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    1172   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1025   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1027   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#     969   etcdctl user grant-role instance-<instance> ...
-#     971   etcdctl del plan-recovery/quarantine/<instance>
-#    1086   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1088   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#     831   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#     681   etcdctl del plan-recovery/holds/<node>
-#     911   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#     913   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    1159   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#     911   etcdctl put plan-recovery/quarantine/<instance> ...
-#     913   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#     668 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#     652   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#     654   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#     657   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#     659   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    1155   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    1181   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1034   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1036   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#     978   etcdctl user grant-role instance-<instance> ...
+#     980   etcdctl del plan-recovery/quarantine/<instance>
+#    1095   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1097   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#     839   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#     689   etcdctl del plan-recovery/holds/<node>
+#     920   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#     922   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    1168   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#     920   etcdctl put plan-recovery/quarantine/<instance> ...
+#     922   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#     676 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -61,7 +61,7 @@ readonly HOST='host-1'
 readonly ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
-readonly NEXT='run bash recover.sh on the recovery host'
+readonly NEXT='continue with bash recover.sh'
 readonly RECOVERY_HOST='host-1'
 readonly RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly DEADLINE_SWARM='120'
@@ -439,6 +439,14 @@ die_waiting() {
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
+# Succeeds until the uptime has reached a deadline.
+is_before() {
+  local deadline="$1"
+  local now
+  now=$(get_uptime)
+  ((now < deadline))
+}
+
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
   local architecture expected found folder
@@ -717,7 +725,7 @@ release_promotion_holds() {
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
       verdict=$(assess_hold "${scope}")
-      if [[ "$(jq -r .outcome <<<"${verdict}")" == 'starting' ]] && (($(get_uptime) < deadline)); then continue; fi
+      if jq -e '.outcome == "starting"' <<<"${verdict}" >/dev/null && is_before "${deadline}"; then continue; fi
       settle_hold "${scope}" "${verdict}"
       scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
     done
@@ -845,7 +853,8 @@ promote_winner() {
   winner=$(jq -r .winner.id <<<"${verdict}")
   instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
   for instance in ${instances}; do
-    host=$(get_controlling_host "$(jq -r .host <<<"${instance}")")
+    host=$(jq -r .host <<<"${instance}")
+    host=$(get_controlling_host "${host}")
     # Rarely: --promote names one of two instances with commits of their own
     if [[ "${host}" == "${HOST}" ]]; then
       quarantine_running_instance "${scope}" "${instance}"
@@ -874,28 +883,28 @@ report_hold() {
     def hosts: map(.host) | unique | join(",");
     def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
       + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
-    def set_aside: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
+    def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
 
     if .outcome == "promote" then
       "Promoting \(.winner | describe)",
-      (.left_out + .outdated | select(. != []) | "Data loss: \(set_aside)")
+      (.left_out + .outdated | select(. != []) | "Data loss: \(describe_loss)")
     elif .outcome == "diverged" then
       "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
       "  \(.answered[] | describe)",
       "Choose one, for example: bash recover.sh --promote \(.winner.id)",
-      "  \(.outdated | set_aside)"
+      "  \(.outdated | describe_loss)"
     elif .outcome == "starting" then
       "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
       "  Once it runs, run bash recover.sh on its host",
       (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
-        "  \(.missing | set_aside)")
+        "  \(.missing | describe_loss)")
     else
       "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
       "  Start it, and run bash recover.sh on its host",
       (.missing | map(select(.host != $recovery_host)) | select(. != [])
         | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
       (select(.missing != .silent or .answered != [])
-        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | set_aside)")
+        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
     end' <<<"${verdict}")
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }
@@ -999,15 +1008,15 @@ probe_own_commits() {
 # end of the WAL and if it cannot read it, so it must first find a record before that position.
 probe_wal_tail() {
   local instance="$1" directory="$2"
-  local timeline position segment_start status=0
+  local timeline position segment_start promoted_at status=0
   timeline=$(jq -r .timeline <<<"${instance}")
   position=$(jq -r .position <<<"${instance}")
-  segment_start=$(((position - 1) / 16777216 * 16777216))
-  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
-    --start "$(format_lsn "${segment_start}")" >/dev/null 2>&1; then
-    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 \
-      --start "$(format_lsn "${position}")" --rmgr Transaction >/dev/null 2>&1 || status=$?
-  fi
+  segment_start=$(format_lsn "$(((position - 1) / 16777216 * 16777216))")
+  promoted_at=$(format_lsn "${position}")
+  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${segment_start}"; then
+    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${promoted_at}" \
+      --rmgr Transaction || status=$?
+  fi >/dev/null 2>&1
   if ((status == 1)); then echo none; else echo possible; fi
 }
 
@@ -1052,7 +1061,7 @@ query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection containers
   local -a psql_command
-  resources=$(get_database_resources "${database}") || return
+  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
   connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
     | "host=\(.PeerHost) port=\(.PeerPort) "
       + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \

@@ -28,26 +28,25 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   rebuild_database:
-#    2222   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2224   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    1788 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2093 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2102   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#     774   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1598 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2093 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2102   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#     774   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
-#     774   etcdctl put plan-recovery/removed/$database
-#    1624   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2093 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2102   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    1944   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
+#    2221   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2223   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    1781 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2086 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2095   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#     765   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
+#    1591 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2086 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2095   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#     765   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
+#     765   etcdctl put plan-recovery/removed/$database
+#    1617   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2086 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2095   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    1937   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
 #   verify_databases:
-#     276   mv {follow_ups,repairs,unknown,advice} $RUN_DIR/...  (into before/, overwriting nothing)
-#    2222   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2224   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1888   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2221   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2223   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1881   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -260,22 +259,6 @@ get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
-}
-
-# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
-set_aside() {
-  local name target attempt
-  for name in "$@"; do
-    if [[ ! -e "${name}" ]]; then continue; fi
-    target="${RUN_DIR}/before" attempt=0
-    while [[ -e "${target}/${name}" ]]; do
-      attempt=$((attempt + 1))
-      target="${RUN_DIR}/attempt-${attempt}"
-    done
-    run mkdir -p -- "${target}"
-    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
-    run mv -T -- "${name}" "${target}/${name}"
-  done
 }
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
@@ -630,6 +613,14 @@ die_waiting() {
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
 
+# Succeeds until the uptime has reached a deadline.
+is_before() {
+  local deadline="$1"
+  local now
+  now=$(get_uptime)
+  ((now < deadline))
+}
+
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
   local architecture expected found folder
@@ -919,7 +910,7 @@ probe_task() {
 # `is_final` is reported at once, because waiting could only hide it.
 get_instance_rules() {
   # shellcheck disable=SC2016  # jq variables
-  echo '
+  printf '%s\n' '
     def problem($text): {kind: "problem", $text};
     def unknown($text): {kind: "unknown", $text};
     def excused($text): {kind: "excused", $text};
@@ -956,7 +947,7 @@ get_instance_rules() {
 # Prints jq definitions that judge the replication between primaries.
 get_replication_rules() {
   # shellcheck disable=SC2016  # jq variables
-  echo '
+  printf '%s\n' '
     def judge_subscription($provider; $had_failed):
       $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
       | "replication from \($from) to \($to)" as $subject
@@ -987,7 +978,7 @@ get_replication_rules() {
 assess_database() {
   local failed_before="$1" stopped="$2" lost="$3" quarantined="$4" held="$5"
   local rules
-  rules="$(get_instance_rules) $(get_replication_rules)"
+  rules=$(get_instance_rules && get_replication_rules)
   # shellcheck disable=SC2016  # jq variables
   jq -nc --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" \
     --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${rules}"'
@@ -1287,8 +1278,10 @@ missing rows from the most complete node with pgEdge ACE (table-diff, then table
 #   is_contained   of a replica: whether the primary has its latest commits
 collect_evidence() {
   local database_file="$1"
-  local database name instances primaries instance
+  local database name instances primaries instance database_resources
   database=$(jq -r .id "${database_file}")
+  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
+  database_resources=$(get_database_resources "${database}") || return
   : >>"${SCRATCH}/evidence-${database}"
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")
@@ -1811,15 +1804,15 @@ list_repairs() {
 
 # Prints the rows of the final table.
 build_database_report() {
-  local rows row database voters set_aside follow_ups repairs unknown advice
+  local rows row database voters remote_notes follow_ups repairs unknown advice
   rows=$(prove_databases)
   if [[ -n "${rows}" ]]; then
     voters=$(get_voters)
-    set_aside=$(get_keys_below plan-recovery/repairs/)
+    remote_notes=$(get_keys_below plan-recovery/repairs/)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
       follow_ups=$(list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}")
-      row=$(jq -c --argjson notes "${set_aside}" \
+      row=$(jq -c --argjson notes "${remote_notes}" \
         '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
       repairs=$(list_repairs "${row}")
       jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
@@ -2112,6 +2105,10 @@ get_database_row() {
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
     jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
     return
+  elif ! can_query_database "${file}"; then
+    jq -c --arg host "${HOST}" '{id, problems: [], is_final: true,
+      unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
+    return
   fi
   evidence=$(collect_evidence "${file}") || return
   if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
@@ -2139,7 +2136,7 @@ prove_databases() {
       row=$(get_database_row "${database}" 2>/dev/null) || row=''
       if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
         echo "${row}"
-      elif (($(get_uptime) < deadline)); then
+      elif is_before "${deadline}"; then
         pending+="${pending:+ }${database}"
       elif [[ -n "${row}" ]]; then
         echo "${row}"
@@ -2182,13 +2179,15 @@ describe_stopping_instances() {
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
 }
 
+can_query_database() { true; }
+
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
 # network, so psql runs there with an instance's certificate, as Spock does.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection containers
   local -a psql_command
-  resources=$(get_database_resources "${database}") || return
+  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
   connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
     | "host=\(.PeerHost) port=\(.PeerPort) "
       + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \

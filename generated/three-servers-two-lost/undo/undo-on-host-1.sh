@@ -20,17 +20,17 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   stop_outdated_instances:  [if a database node may have a new primary since the restore]
-#     843   docker service scale <Postgres service>=0
+#     844   docker service scale <Postgres service>=0
 #   stop_restored_service:
-#     906   docker service scale control-plane_host-1=0
-#     928   docker kill <container>  (of control-plane_host-1)
+#     907   docker service scale control-plane_host-1=0
+#     929   docker kill <container>  (of control-plane_host-1)
 #   put_back_data:
 #     168   mv {etcd,certificates,generated.config.json} $RUN_DIR/undone/...
 #     174   mv $RUN_DIR/before/... {etcd,certificates,generated.config.json}
 #   release_other_servers:
-#     938   docker service update --replicas 0 ... {control-plane_host-2,control-plane_host-3}
+#     939   docker service update --replicas 0 ... {control-plane_host-2,control-plane_host-3}
 #   close_recovery:
-#     946   docker node update --label-rm plan.recovery <node>
+#     947   docker node update --label-rm plan.recovery <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -697,7 +697,7 @@ show_hold() {
 # Sets OUTDATED to a line SCOPE INSTANCE HOST for each instance, other than the primary, of a node whose primary may
 # have changed since the restore.
 select_outdated_instances() {
-  local current=''
+  local current='' hold
   OUTDATED=''
   if ! has_marker nodes; then return 0; fi
   if has_marker outdated; then
@@ -708,10 +708,11 @@ select_outdated_instances() {
     if is_listening "${RECOVERY_ETCD}" && load_credentials "${DATA_DIR}"; then
       current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null) || current=''
     fi
-    OUTDATED=$(jq -r --arg hold "$(get_hold_name)" --slurpfile current <(echo "${current}") '
-      . as $before | .scope as $scope | ($current | map(select(.scope == $scope))[0]) as $now
+    hold=$(get_hold_name)
+    OUTDATED=$(jq -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" '
+      . as $current | $restored[] as $before | ($current | map(select(.scope == $before.scope))[0]) as $now
       | select($now.leader == null or ($now.leader | IN($hold, $before.leader) | not))
-      | ($now // .).instances[] | select(.id != $now.leader) | "\($scope) \(.id) \(.host)"' "${RUN_DIR}/nodes")
+      | ($now // $before).instances[] | select(.id != $now.leader) | "\(.scope) \(.id) \(.host)"' <<<"${current}")
   fi
 }
 

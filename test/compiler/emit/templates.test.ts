@@ -1,7 +1,7 @@
 import Handlebars from 'handlebars';
 import { describe, expect, test } from 'vitest';
-import { render } from '../../../compiler/emit/render.ts';
 import { parseFunctions } from '../../../compiler/bash/functions.ts';
+import { render } from '../../../compiler/emit/render.ts';
 import { loadTemplates, sh } from '../../../compiler/emit/templates.ts';
 
 const templates = loadTemplates();
