@@ -170,12 +170,12 @@ test('an earlier failure excuses exactly that database', async () => {
   expectExit(await verify(), 75, 'the database is failed');
 });
 
-test('a recovery host without its instance data is sent to the re-add script', async () => {
+test('a recovery host without its instance data is told how to rebuild it', async () => {
   const { cluster, verify, loseInstanceData } = await startWith('healthy-three-nodes');
   const stopped = readRecording<{ databases: [Database] }>('new-swarm-list').databases[0].instances;
   cluster.database.instances.splice(0, 1, ...stopped.slice(0, 1));
   loseInstanceData();
-  expectExit(await verify(), 75, 'rebuild it with if-needed/re-add-host-1-on-host-1.sh');
+  expectExit(await verify(), 75, 'rebuild it with bash recover.sh --writes-paused');
 });
 
 test('phase 4 does not record an unreadable database list as empty', async () => {
