@@ -15,7 +15,7 @@ const readOnlyCommands = new Set(
 const readOnlyUses = [
   /^docker(_once|_retry)? (info|ps|inspect|(node|service|network|volume) (ls|inspect|ps))\b/u,
   /^etcdctl(_timed|_within (\S+|\$\(\(.*\)\)))? (get|member list|alarm list|user (list|get)|endpoint)\b/u,
-  /^docker_once (image inspect|stack config|\$\{kind\} inspect) /u,
+  /^docker(_once)? (image inspect|stack config|\$\{kind\} inspect) /u,
   /^pg_waldump /u,
   /^etcdutl snapshot status\b/u,
   /^systemctl (show|cat|is-\w+)\b/u,
