@@ -66,7 +66,10 @@ export async function setUpAsNewUser(incident: Incident): Promise<void> {
 
   for (const host of servers) {
     const copy = await fetchOffHostCopy(backupServer, host, home);
-    await $({ cwd: home, quiet: true })`age -d -i backup.key ${copy} | tar -t snapshot.db`;
+    await $({
+      cwd: home,
+      quiet: true,
+    })`age -d -i backup.key -o backup.tar ${copy} && tar -tf backup.tar snapshot.db`;
   }
   const metrics = join(rootOf(servers[0].machine), textfiles, 'plan.prom');
   await until('the metrics of the watch timer', 150, async () => {
