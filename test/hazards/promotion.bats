@@ -176,6 +176,9 @@ finish_recovery() {
   with_replica "${three}" host-1 host-2
   restore_stale_backup
   assert_output --partial 'To promote without it: bash recover.sh --promote app'
+  recover host-1 --status
+  assert_output --partial 'these nodes still have no primary: app:n1'
+  refute_output --partial 'Next: if-needed/promote'
   refused_with 64 '--promote names ap,' "${three}/if-needed/promote-on-host-1.sh" --promote ap
   allowed "${three}/if-needed/promote-on-host-1.sh" --promote app
   assert_output --partial 'Data loss: Commits that only app-n1-host2 on host-2 has will be missing'
