@@ -20,8 +20,8 @@ quarantine_instance() {
 get_etcd_roles() {
   local user="$1"
   local users
-  users=$(etcdctl_timed user list) || return
-  if is_listed "${user}" "${users}"; then etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+  users=$(read_etcd etcdctl_timed user list) || return
+  if is_listed "${user}" "${users}"; then read_etcd etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
 }
 
 # A survivor that was cut off before the other servers failed looks current, but one of its replicas may have taken over.

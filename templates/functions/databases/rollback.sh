@@ -13,7 +13,7 @@ select_outdated_instances() {
   fi
   if has_marker started; then
     if is_listening "${RECOVERY_ETCD}" && load_credentials "${DATA_DIR}"; then
-      current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null) || current=''
+      current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null 3>&2) || current=''
     fi
     hold=$(get_hold_name)
     OUTDATED=$(jq -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" '
