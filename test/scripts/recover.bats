@@ -15,6 +15,13 @@ load case
   assert_equal "$(changes)" ''
 }
 
+@test "recover.sh does not wait for an API without quorum before phase 1" {
+  build_world "${three}"
+  recover host-1 --status "${fenced[@]}"
+  assert_output --partial 'Next: 01-prepare-on-host-1.sh'
+  assert_not_ran 'curl .* 15 .*/v1/hosts'
+}
+
 @test "recover.sh continues after it was killed" {
   world_before "${restore}"
   killed_at 'mv -T -- etcd *' "${restore}"
