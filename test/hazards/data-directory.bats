@@ -110,7 +110,7 @@ done
   build_world "${three}"
   fault 'docker inspect*' fail '1 Error: No such object'
   refused 75 'No such object' "${prepare}"
-  assert_equal "$(journal | grep -c 'docker inspect')" 5
+  assert_equal "$(journal | grep -c 'docker inspect')" 6 # the first only looks for files that the service mounts
 }
 
 @test "a mount is found in a data directory whose path has a space" {

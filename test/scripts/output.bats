@@ -33,7 +33,7 @@ load case
 
 @test "a failure in a preflight check is reported once, with its command" {
   build_world "${three}"
-  fault 'df *' fail '1 df: Input/output error'
+  fault 'df -k *' fail '1 df: Input/output error'
   refused 1 'df -k' "${prepare}"
   assert_equal "$(grep -c ERROR <<<"${output}")" 1
 }

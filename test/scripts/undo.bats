@@ -111,6 +111,9 @@ roll_back_after() {
   in_world scale_service control-plane_host-4 0
   stop_container host-4
   applied "${script}" --drop-writes-since-restore
+  # Its instances were dropped from their databases, so they stay set aside.
+  mv -- "$(data_path host-4 instances)"/.before-*/db-1 "$(data_path host-4 instances)"
+  rmdir -- "$(data_path host-4 instances)"/.before-*
   assert_same_data_tree host-4
 }
 

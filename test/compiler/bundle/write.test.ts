@@ -332,8 +332,9 @@ describe('comparing with a bundle on disk', () => {
     await write(target());
     for (const { path } of one) chmodSync(join(target(), path), 0o777);
     const first = one[2]?.path;
+    const plain = one.filter(({ mode }) => mode === 0o644);
     expect(found()).toEqual([
-      'BUN013 unexpectedly executable: plan.json, inventory.json, before/alerts.yml and 4 more',
+      `BUN013 unexpectedly executable: plan.json, inventory.json, ${plain[2]?.path} and ${plain.length - 3} more`,
       `BUN013 world-writable: plan.json, inventory.json, ${first} and ${one.length - 3} more`,
     ]);
   });

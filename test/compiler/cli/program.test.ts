@@ -123,10 +123,12 @@ test('before an incident, each candidate gets a bundle that can be emitted on it
     'SHA256SUMS',
     'before',
     'inventory.json',
+    'manual',
     'recover.sh',
     'review.sh',
     's-1',
     's-2',
+    'set-up.sh',
     'triage.sh',
   ]);
   const alone = join(place, 'alone');
