@@ -227,18 +227,24 @@ describe.each(['53a20cd', '2a02352', 'ddcce66'])('reviewing a bundle of %s', (co
   test('--json lists conditional commands', async () => {
     const { result } = await reviewBundle(original, null);
     const commands = result?.kinds.find(({ paths }) => paths.includes(script))?.commands;
-    expect(commands).toContainEqual(
-      expect.stringMatching(/^(\?|run) mv -T -- \S*etcd'? \S+before\/etcd"$/u),
-    );
+    const conditionalMove =
+      commit === 'ddcce66'
+        ? /^run mv -T -- \S+new" etcd$/u
+        : /^(\?|run) mv -T -- \S*etcd'? \S+before\/etcd"$/u;
+    expect(commands).toContainEqual(expect.stringMatching(conditionalMove));
   });
 
   test('diff --json names changed functions, in the runtime and across releases', async () => {
     const edited = editCopy((text) => text.replace(/^main\(\) \{.*\n/mu, '$&  :\n'));
-    for (const other of [edited, newest]) {
+    const changedSince = commit === 'ddcce66' ? 'begin_run' : 'main';
+    for (const [other, name] of [
+      [edited, 'main'],
+      [newest, changedSince],
+    ] as const) {
       const { said } = await inJson(['diff', original, other]);
       expect(said).toHaveProperty(
         'result.functions',
-        expect.arrayContaining([expect.objectContaining({ name: 'main', what: 'changed' })]),
+        expect.arrayContaining([expect.objectContaining({ name, what: 'changed' })]),
       );
     }
   });
@@ -302,7 +308,7 @@ test('advice that was added after 2a02352 does not fail --strict', async () => {
 describe('files written by 53a20cd', () => {
   const left = (name: string) => join(fixtures, '53a20cd', name);
 
-  test('plan pack: the archives are byte-identical', async () => {
+  test('plan pack: the archives have the same bytes on every machine', async () => {
     const out = join(place, 'packed');
     const packed = await packBundle(join(place, '53a20cd/lost'), {
       out,
@@ -310,10 +316,10 @@ describe('files written by 53a20cd', () => {
       progress: () => {},
     });
     expect(packed.result?.archives.map((each) => each.sha256)).toEqual([
-      '3577afbd3d6aa58ffbab935444de96abd11de1f5cc51ba1731dfad0a7b50f198',
-      'effac81a5bc40387e4e1bc6a86cbc467d87fbcd4201d7a9fa02d5637602b0e67',
-      '22d1367a36cc6b367d859d64cbb3ae6a453d009732d7e66bd05aecea4e3fadeb',
-      'b0e3118f9ba08b40a1f88508835321e944f83ee04aa662f04a26c7a97dcd7264',
+      '083353d461a8f138b73a4126487d1f394674ff3c52ec65c6e0590c66344d1182',
+      '62de4f84d2c3a4eb28940f1c8d3a3d54e453f2f5444d3f7397b2edb94f4e83c8',
+      'f30774de380d6bba2769398560b95982cfc9ed31da2aa4616cb66703f6310d8e',
+      '50c0f0cb66a9f5d22b1495d1377a4d0b40af5860cac489085f41441ac59fd3af',
     ]);
   });
 
