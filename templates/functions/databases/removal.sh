@@ -281,10 +281,22 @@ add_repair_note() {
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
 }
 
+# An update that finished between two runs has left its note, which would make a later removal look finished too.
+forget_finished_removals() {
+  local database update
+  for database in "${DATABASES[@]}"; do
+    update=$(get_noted_update "${database}") || die_unreadable "${database}"
+    if jq -e '.kind == "removal" and .outcome == "completed"' <<<"${update:-null}" >/dev/null; then
+      edit_removal_record "${database}" 'del(.update)'
+    fi
+  done
+}
+
 # Also removes the etcd member that a failed join left behind.
 remove_host_entry() {
   local host="$1"
   local state task=''
+  forget_finished_removals
   state=$(probe_host_entry "${host}")
   if [[ "${state}" != 'absent' ]]; then
     # Other steps have changed things by now, so a refusal is only a temporary failure.
