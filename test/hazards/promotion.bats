@@ -73,8 +73,8 @@ finish_recovery() {
 }
 
 @test "a stale backup: the old primary on the recovery host is held before the token window opens" {
-  with_replica "${three}" host-1 host-2
-  set_state more-managers '192.168.104.8:2377 192.168.104.9:2377'
+  compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
+  with_replica three-on-systemd host-1 host-2
   restore_stale_backup
   assert_order 'etcdctl .*put /patroni/app:n1/leader' 'etcd .*0\.0\.0\.0'
   assert_held
@@ -166,7 +166,7 @@ finish_recovery() {
 @test "a replica that lacks what the fenced primary had published is not promoted" {
   with_replica "${three}" host-2 host-1
   set_state stuck/app-n1-host1 yes
-  in_world commit_row
+  in_world write_to_clusters
   lose_quorum
   recovered host-1 'Log in to host-2' "${fenced[@]}"
   assert_held
