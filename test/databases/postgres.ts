@@ -1,6 +1,6 @@
 // Postgres instances that answer the queries of verification. By default they agree with the API, and are healthy.
 
-import type { Cluster } from './cluster.ts';
+import type { Cluster, Database } from './cluster.ts';
 
 const position = 50_331_648;
 
@@ -54,4 +54,15 @@ export function answerQuery({ database, postgres, commands }: Cluster, command: 
   const reply = Object.entries(replies).find(([word]) => command.includes(word))?.[1];
   if (reply === undefined) return undefined;
   return isUp ? reply() : null;
+}
+
+/** A resource state that says how to reach each instance. Only that of db1 is recorded. */
+export function describeResources({ instances }: Database): string {
+  const entries = instances.map(({ id }) => [
+    id,
+    { attributes: { connection_info: { PeerHost: `postgres-${id}`, PeerPort: 5432 } } },
+  ]);
+  return JSON.stringify({
+    state: { resources: { 'database.instance': Object.fromEntries(entries) } },
+  });
 }

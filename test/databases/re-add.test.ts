@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { type Database, readRecording, setHostState } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
+import { describeResources } from './postgres.ts';
 import { storedSpec } from './specs.ts';
 
 const update = 'POST /v1/databases/db1?force_update=true';
@@ -74,6 +75,7 @@ test("restores the node's secrets and its place among a service's targets", asyn
 test('a replica needs no pause', async () => {
   const database = readRecording('healthy-with-replicas');
   const { cluster, reAdd } = await replaceHost2(database);
+  cluster.etcd.set('/resource_state/db2', describeResources(database));
   expectExit(await reAdd(), 0, 'a replica of n1');
   expect(cluster.bodies[0]?.spec.nodes).toEqual(database.spec.nodes);
 });
@@ -168,7 +170,10 @@ test('after a timeout, the next run waits for the same update', async () => {
 });
 
 test('refreshes Patroni for a member that joined after the last update', async () => {
-  const { run, call } = await replaceHost2();
+  const { cluster, run, call } = await replaceHost2();
+  cluster.database.instances = cluster.database.instances.filter(
+    ({ host_id }) => host_id !== 'host-2',
+  );
   expectExit(
     await call('verify', 'verify_databases'),
     0,

@@ -284,7 +284,7 @@ test('without a local instance, a temporary service runs the query', async () =>
   const created = cluster.commands.find((command) => command.startsWith('docker service create'));
   expect(created).toContain('"target=/opt/pgedge/certificates","readonly"');
   expect(created).not.toContain('/opt/pgedge/data');
-  expect(cluster.commands.at(-1)).toBe('docker service rm plan-recovery-query');
+  expect(cluster.commands.at(-1)).toBe('docker service rm plan-recovery-query-db1');
 });
 
 test('with systemd, the local psql runs the query', async () => {

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { type Database, readRecording } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
-import type { Answers } from './postgres.ts';
+import { type Answers, describeResources } from './postgres.ts';
 
 async function startWith(recording: string) {
   const host = await startHost();
@@ -15,16 +15,6 @@ async function startWith(recording: string) {
     database.instances.find((each) => each.node_name === node && each.postgres?.role === role)
       ?.id ?? '';
   return { ...host, findId, verify: () => host.call('verify', 'verify_databases') };
-}
-
-function describeResources({ instances }: Database): string {
-  const entries = instances.map(({ id }) => [
-    id,
-    { attributes: { connection_info: { PeerHost: `postgres-${id}`, PeerPort: 5432 } } },
-  ]);
-  return JSON.stringify({
-    state: { resources: { 'database.instance': Object.fromEntries(entries) } },
-  });
 }
 
 test('a healthy database is proven without waiting', async () => {
