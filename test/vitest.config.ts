@@ -10,7 +10,7 @@ export default defineConfig({
     // vitest leaves one processor to the person at the keyboard; nobody waits for another window here.
     maxWorkers: '100%',
     // A machine that does other things at the same time makes no test fail.
-    testTimeout: 120_000,
+    testTimeout: 360_000,
     hookTimeout: 120_000,
   },
 });

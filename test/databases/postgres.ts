@@ -15,7 +15,11 @@ export interface Answers {
 }
 
 /** The reply to a psql command: undefined if it is no query of verification, and null if it fails. */
-export function answerQuery({ database, postgres, commands }: Cluster, command: string): unknown {
+export function answerQuery(
+  { database: current, samples, postgres, commands }: Cluster,
+  command: string,
+): unknown {
+  const database = samples[0] ?? current;
   const hasSentEvents = commands.some((earlier) => earlier.includes('spock.sync_event'));
   const id = /host=postgres-([\w-]+)/u.exec(command)?.[1] ?? '';
   const instance = database.instances.find((each) => each.id === id);
