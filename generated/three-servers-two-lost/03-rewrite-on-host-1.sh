@@ -24,12 +24,12 @@
 #     159   etcdctl alarm disarm  [rarely, if etcd had reached its quota]
 #     125   etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)
 #   hold_promotions:  [if a database node has replicas]
-#    1176   etcdctl put plan-recovery/holds/<node> ...
-#    1178   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
-#    1181   etcdctl del --prefix /patroni/<node>/members/
-#    1183   etcdctl del /patroni/<node>/failover
-#    1203   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1205   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1184   etcdctl put plan-recovery/holds/<node> ...
+#    1186   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
+#    1189   etcdctl del --prefix /patroni/<node>/members/
+#    1191   etcdctl del /patroni/<node>/failover
+#    1211   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1213   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #   invalidate_auth_tokens:
 #     135   etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)
 #   stop_restored_etcd:
@@ -1079,11 +1079,19 @@ require_base_tools() {
   fi
 }
 
+# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
+read_etcd() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") \
+    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
+  printf '%s\n' "${output}"
+}
+
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(get_key_root) || return
-  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(read_etcd get_key_root) || return
+  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -1091,7 +1099,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }
@@ -1209,8 +1217,8 @@ quarantine_instance() {
 get_etcd_roles() {
   local user="$1"
   local users
-  users=$(etcdctl_timed user list) || return
-  if is_listed "${user}" "${users}"; then etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+  users=$(read_etcd etcdctl_timed user list) || return
+  if is_listed "${user}" "${users}"; then read_etcd etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
 }
 
 # A survivor that was cut off before the other servers failed looks current, but one of its replicas may have taken over.

@@ -18,38 +18,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_service:
-#    2245   docker service update --replicas 1 ... control-plane_host-1
+#    2253   docker service update --replicas 1 ... control-plane_host-1
 #   hold_returning_servers:
-#    2084   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
+#    2092   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
 #   publish_recovery:
 #     179   etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup was restored]
 #     182   etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)
 #   restore_database_services:  [rarely, if phase 1 has created a new Swarm]
-#    1934   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    1885   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    1942   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    1893   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
 #    1215   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
-#    1373   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1375   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1378   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1380   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2101   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2127   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1749   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1751   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1693   etcdctl user grant-role instance-<instance> ...
-#    1695   etcdctl del plan-recovery/quarantine/<instance>
-#    1842   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1844   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1554   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1410   etcdctl del plan-recovery/holds/<node>
-#    1635   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1637   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2114   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1635   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1637   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1397 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    1381   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1383   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1386   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1388   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2109   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2135   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1757   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1759   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1701   etcdctl user grant-role instance-<instance> ...
+#    1703   etcdctl del plan-recovery/quarantine/<instance>
+#    1850   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1852   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1562   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1418   etcdctl del plan-recovery/holds/<node>
+#    1643   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1645   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2122   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1643   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1645   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1405 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1250,11 +1250,19 @@ Verification will show the remedy"
   fi
 }
 
+# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
+read_etcd() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") \
+    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
+  printf '%s\n' "${output}"
+}
+
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(get_key_root) || return
-  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(read_etcd get_key_root) || return
+  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -1262,7 +1270,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }
@@ -1428,7 +1436,7 @@ get_held_node() {
   local scope="$1"
   local name record
   name=$(get_hold_name)
-  record=$(etcdctl_timed get --print-value-only "plan-recovery/holds/${scope}") || return
+  record=$(read_etcd etcdctl_timed get --print-value-only "plan-recovery/holds/${scope}") || return
   get_replicated_nodes | jq -c --arg scope "${scope}" --arg name "${name}" --argjson record "${record:-null}" \
     'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
 }
@@ -1549,7 +1557,7 @@ settle_hold() {
   outcome=$(jq -r .outcome <<<"${verdict}")
   if [[ "${outcome}" == 'released' ]]; then
     name=$(get_hold_name)
-    leader=$(etcdctl_timed get --print-value-only "/patroni/${scope}/leader")
+    leader=$(read_etcd etcdctl_timed get --print-value-only "/patroni/${scope}/leader")
     # Rarely: a held node has been removed from its database
     # Change: etcdctl del /patroni/<node>/leader
     if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
@@ -1641,8 +1649,8 @@ quarantine_instance() {
 get_etcd_roles() {
   local user="$1"
   local users
-  users=$(etcdctl_timed user list) || return
-  if is_listed "${user}" "${users}"; then etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+  users=$(read_etcd etcdctl_timed user list) || return
+  if is_listed "${user}" "${users}"; then read_etcd etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
 }
 
 # A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.

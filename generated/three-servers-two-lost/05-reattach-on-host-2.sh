@@ -19,45 +19,45 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#    2200 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm]
-#    2202   POST http://docker/swarm/join  (on Docker's socket)
+#    2208 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm]
+#    2210   POST http://docker/swarm/join  (on Docker's socket)
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
-#    2252   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    2255 ! docker node demote <old node>
-#    2257 ! docker node rm --force <old node>
+#    2260   docker service update ... --constraint-add node.id==<node> control-plane_host-2
+#    2263 ! docker node demote <old node>
+#    2265 ! docker node rm --force <old node>
 #   leave_old_cluster:
-#    2387   docker kill <container>  (of control-plane_host-2)
+#    2395   docker kill <container>  (of control-plane_host-2)
 #     487   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
 #     240   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
 #     556   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
 #   start_member:
-#    2401   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
+#    2409   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
-#    1958   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    1909   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    1966   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    1917   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
 #    1240   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
-#    1398   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1400   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1403   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1405   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2088   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2114   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1774   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1776   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1718   etcdctl user grant-role instance-<instance> ...
-#    1720   etcdctl del plan-recovery/quarantine/<instance>
-#    1866   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1868   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1579   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1435   etcdctl del plan-recovery/holds/<node>
-#    1660   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1662   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2101   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1660   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1662   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1422 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    1406   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1408   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1411   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1413   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2096   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2122   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1782   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1784   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1726   etcdctl user grant-role instance-<instance> ...
+#    1728   etcdctl del plan-recovery/quarantine/<instance>
+#    1874   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1876   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1587   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1443   etcdctl del plan-recovery/holds/<node>
+#    1668   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1670   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2109   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1668   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1670   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1430 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1275,11 +1275,19 @@ Verification will show the remedy"
   fi
 }
 
+# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
+read_etcd() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") \
+    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
+  printf '%s\n' "${output}"
+}
+
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(get_key_root) || return
-  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(read_etcd get_key_root) || return
+  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -1287,7 +1295,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }
@@ -1453,7 +1461,7 @@ get_held_node() {
   local scope="$1"
   local name record
   name=$(get_hold_name)
-  record=$(etcdctl_timed get --print-value-only "plan-recovery/holds/${scope}") || return
+  record=$(read_etcd etcdctl_timed get --print-value-only "plan-recovery/holds/${scope}") || return
   get_replicated_nodes | jq -c --arg scope "${scope}" --arg name "${name}" --argjson record "${record:-null}" \
     'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
 }
@@ -1574,7 +1582,7 @@ settle_hold() {
   outcome=$(jq -r .outcome <<<"${verdict}")
   if [[ "${outcome}" == 'released' ]]; then
     name=$(get_hold_name)
-    leader=$(etcdctl_timed get --print-value-only "/patroni/${scope}/leader")
+    leader=$(read_etcd etcdctl_timed get --print-value-only "/patroni/${scope}/leader")
     # Rarely: a held node has been removed from its database
     # Change: etcdctl del /patroni/<node>/leader
     if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
@@ -1666,8 +1674,8 @@ quarantine_instance() {
 get_etcd_roles() {
   local user="$1"
   local users
-  users=$(etcdctl_timed user list) || return
-  if is_listed "${user}" "${users}"; then etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+  users=$(read_etcd etcdctl_timed user list) || return
+  if is_listed "${user}" "${users}"; then read_etcd etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
 }
 
 # A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.

@@ -364,7 +364,7 @@ is_finished_phase() {
 # Runs the promote script if a node is held, or if an instance on this host is waiting to rejoin.
 release_held_nodes() {
   local work
-  work=$(get_promotion_work 2>/dev/null) || return 0
+  work=$(get_promotion_work 2>/dev/null 3>&2) || return 0
   if [[ -z "${work}${OPTIONS[--promote]:-}" ]]; then return; fi
   run_script "if-needed/promote-on-${HOST}.sh" promote '--promote --also'
   if is_rolled_back; then finish 0 finished 'The rollback is finished.'; fi
@@ -372,14 +372,19 @@ release_held_nodes() {
 
 # Fails unless this host is part of a running cluster.
 get_promotion_work() (
-  cd -- "${DATA_DIR_OF["${HOST}"]}" && load_credentials . && HOST_ENTRIES=$(get_host_entries) \
+  local has_leader
+  cd -- "${DATA_DIR_OF["${HOST}"]}" && load_credentials . || return
+  # Without quorum the API does not fail but hangs, while the databases are read-only.
+  has_leader=$(probe_leader "${RECOVERY_ETCD}")
+  [[ "${has_leader}" != 'no' ]] && HOST_ENTRIES=$(get_host_entries) \
     && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" list_promotion_work
 )
 
 is_rolled_back() {
   local directory="${DATA_DIR_OF["${HOST}"]}/plan-recovery"
   local run_name
-  run_name=$(sed -n 's/^run //p' "${directory}/seal" 2>/dev/null) && [[ -e "${directory}/${run_name}/undone" ]]
+  run_name=$(sed -n 's/^run //p' "${directory}/seal" 2>/dev/null) || return 1
+  [[ -e "${directory}/${run_name}/undone" && ! -e "${directory}/${run_name}/superseded" ]]
 }
 
 # A node that stays held does not stop the recovery, which may bring back the instance that it is waiting for.
@@ -446,7 +451,7 @@ run_script() {
 
   if ! is_confirmed "${role}"; then
     bash "${script}" "${arguments[@]}" </dev/null >&2 9<<<"${IDENTITY}" || status=$?
-    if ((status == 0)); then return; fi
+    if ((status == 0)) || is_tolerated "${role}" "${status}"; then return; fi
     if ((status != 3)); then
       handle_failure "${status}" "${script}" "${role}"
       return
@@ -822,6 +827,24 @@ get_hosts_by_address() (
   wait
 )
 
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
   local address="$1"
@@ -1060,11 +1083,19 @@ read_identity() {
   fi
 }
 
+# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
+read_etcd() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") \
+    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
+  printf '%s\n' "${output}"
+}
+
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(get_key_root) || return
-  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(read_etcd get_key_root) || return
+  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -1072,7 +1103,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }

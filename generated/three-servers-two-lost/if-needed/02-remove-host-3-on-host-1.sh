@@ -32,37 +32,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1942   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1944   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1955   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1957   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   announce:  [rarely, if the cluster has kept its quorum]
-#     435   etcdctl put plan-recovery ...
+#     436   etcdctl put plan-recovery ...
 #   drop_membership:  [rarely, if --reattach is given]
-#    2089   docker service update --replicas 0 ... control-plane_host-3
-#    1706 ! etcdctl member remove <the member of host-3>
+#    2102   docker service update --replicas 0 ... control-plane_host-3
+#    1719 ! etcdctl member remove <the member of host-3>
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    1746   etcdctl put plan-recovery/restore/$database
-#    1029   etcdctl put plan-recovery/removed/$database
-#    1664 ! etcdctl user delete instance-<instance>
-#    1901 ! docker service rm <service>  (each one of $database)
-#    1263 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
-#    1243 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#    1759   etcdctl put plan-recovery/restore/$database
+#    1030   etcdctl put plan-recovery/removed/$database
+#    1665 ! etcdctl user delete instance-<instance>
+#    1914 ! docker service rm <service>  (each one of $database)
+#    1264 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
+#    1244 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   remove_database_hosts:
-#    1942   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1944   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1643 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
-#    1875 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    1884   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    1029   etcdctl put plan-recovery/removed/$database
+#    1955   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1957   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1644 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
+#    1888 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    1897   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    1030   etcdctl put plan-recovery/removed/$database
 #   revoke_removed_logins:
-#    1664 ! etcdctl user delete instance-<instance>
+#    1665 ! etcdctl user delete instance-<instance>
 #   retire_service:
-#    2089   docker service update --replicas 0 ... control-plane_host-3
+#    2102   docker service update --replicas 0 ... control-plane_host-3
 #   remove_host_entry:
-#    1688   etcdctl del plan-recovery/retired/host-3
-#    1690 ! DELETE http://192.168.104.1:3000/v1/hosts/host-3
-#    1706 ! etcdctl member remove <the member of host-3>
+#    1030   etcdctl put plan-recovery/removed/<database>
+#    1701   etcdctl del plan-recovery/retired/host-3
+#    1703 ! DELETE http://192.168.104.1:3000/v1/hosts/host-3
+#    1719 ! etcdctl member remove <the member of host-3>
 #   record_retirement:  [rarely, if --retire is given]
-#    1722   etcdctl put plan-recovery/retired/host-3
+#    1735   etcdctl put plan-recovery/retired/host-3
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1676,10 +1677,22 @@ add_repair_note() {
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
 }
 
+# An update that finished between two runs has left its note, which would make a later removal look finished too.
+forget_finished_removals() {
+  local database update
+  for database in "${DATABASES[@]}"; do
+    update=$(get_noted_update "${database}") || die_unreadable "${database}"
+    if jq -e '.kind == "removal" and .outcome == "completed"' <<<"${update:-null}" >/dev/null; then
+      edit_removal_record "${database}" 'del(.update)'
+    fi
+  done
+}
+
 # Also removes the etcd member that a failed join left behind.
 remove_host_entry() {
   local host="$1"
   local state task=''
+  forget_finished_removals
   state=$(probe_host_entry "${host}")
   if [[ "${state}" != 'absent' ]]; then
     # Other steps have changed things by now, so a refusal is only a temporary failure.

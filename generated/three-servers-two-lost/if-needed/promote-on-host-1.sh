@@ -23,29 +23,29 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1095   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1097   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1113   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1115   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   promote_held_nodes:
-#     652   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#     654   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#     657   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#     659   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    1155   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    1181   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1034   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1036   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#     978   etcdctl user grant-role instance-<instance> ...
-#     980   etcdctl del plan-recovery/quarantine/<instance>
-#    1095   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1097   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#     839   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#     689   etcdctl del plan-recovery/holds/<node>
-#     920   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#     922   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    1168   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#     920   etcdctl put plan-recovery/quarantine/<instance> ...
-#     922   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#     676 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#     670   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#     672   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#     675   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#     677   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    1173   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    1199   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1052   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1054   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#     996   etcdctl user grant-role instance-<instance> ...
+#     998   etcdctl del plan-recovery/quarantine/<instance>
+#    1113   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1115   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#     857   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#     707   etcdctl del plan-recovery/holds/<node>
+#     938   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#     940   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    1186   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#     938   etcdctl put plan-recovery/quarantine/<instance> ...
+#     940   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#     694 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -90,7 +90,7 @@ preflight() {
   require_known_names
   work=$(list_promotion_work)
   if [[ -z "${work}" ]]; then exit_already_done; fi
-  if is_dry_run; then preview_promotions; fi
+  if is_dry_run; then preview_promotions "${work}"; fi
 }
 
 apply() {
@@ -109,17 +109,27 @@ require_known_names() {
   done
 }
 
+# Reports every hold, and exits if all there is to do is to wait or to decide.
 preview_promotions() {
+  local work="$1"
   local scopes scope verdict
+  HELD_NODES=()
+  if compgen -G 'plan-recovery/stopped/*' >/dev/null; then return 0; fi # they cannot be asked yet
   scopes=$(list_recorded_holds)
   for scope in ${scopes}; do
     verdict=$(assess_hold "${scope}")
     if jq -e '.outcome != "released"' <<<"${verdict}" >/dev/null; then report_hold "${verdict}"; fi
+    if jq -e '.outcome | IN("absent", "diverged")' <<<"${verdict}" >/dev/null; then HELD_NODES+=("${scope}"); fi
   done
+  if [[ "${HELD_NODES[*]}" == "${work//$'\n'/ }" ]]; then require_no_held_nodes; fi
 }
 
 promote_held_nodes() {
   release_promotion_holds
+  require_no_held_nodes
+}
+
+require_no_held_nodes() {
   if ((${#HELD_NODES[@]} > 0)); then
     die 75 "these nodes still have no primary: ${HELD_NODES[*]}" 'follow the advice above, then run this script again'
   fi
@@ -529,11 +539,19 @@ die_unreadable() {
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
 
+# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
+read_etcd() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") \
+    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
+  printf '%s\n' "${output}"
+}
+
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(get_key_root) || return
-  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(read_etcd get_key_root) || return
+  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -541,7 +559,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }
@@ -707,7 +725,7 @@ get_held_node() {
   local scope="$1"
   local name record
   name=$(get_hold_name)
-  record=$(etcdctl_timed get --print-value-only "plan-recovery/holds/${scope}") || return
+  record=$(read_etcd etcdctl_timed get --print-value-only "plan-recovery/holds/${scope}") || return
   get_replicated_nodes | jq -c --arg scope "${scope}" --arg name "${name}" --argjson record "${record:-null}" \
     'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
 }
@@ -834,7 +852,7 @@ settle_hold() {
   outcome=$(jq -r .outcome <<<"${verdict}")
   if [[ "${outcome}" == 'released' ]]; then
     name=$(get_hold_name)
-    leader=$(etcdctl_timed get --print-value-only "/patroni/${scope}/leader")
+    leader=$(read_etcd etcdctl_timed get --print-value-only "/patroni/${scope}/leader")
     # Rarely: a held node has been removed from its database
     # Change: etcdctl del /patroni/<node>/leader
     if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
@@ -926,8 +944,8 @@ quarantine_instance() {
 get_etcd_roles() {
   local user="$1"
   local users
-  users=$(etcdctl_timed user list) || return
-  if is_listed "${user}" "${users}"; then etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+  users=$(read_etcd etcdctl_timed user list) || return
+  if is_listed "${user}" "${users}"; then read_etcd etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
 }
 
 # A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.

@@ -35,53 +35,53 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    2678   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2680   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2686   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2688   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    2226   etcdctl put plan-recovery/restore/$database
+#    2234   etcdctl put plan-recovery/restore/$database
 #     822   etcdctl put plan-recovery/removed/$database
-#    2037 ! etcdctl user delete instance-<instance>
-#    2630 ! docker service rm <service>  (each one of $database)
+#    2045 ! etcdctl user delete instance-<instance>
+#    2638 ! docker service rm <service>  (each one of $database)
 #    1184 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
 #    1164 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   restore_from_repository:  [rarely, if --restore-database was given]
-#    2333   etcdctl del plan-recovery/restore/$database
+#    2341   etcdctl del plan-recovery/restore/$database
 #    1164 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
-#    2373   etcdctl put plan-recovery/restore/$database
-#    2375   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
-#    2678   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2680   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2381   etcdctl put plan-recovery/restore/$database
+#    2383   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
+#    2686   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2688   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #     822   etcdctl put plan-recovery/removed/$database
-#    2026 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2535 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2544   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    1796 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2535 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2544   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    1822   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2535 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2544   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2203   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
+#    2034 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2543 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2552   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    1804 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2543 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2552   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1830   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2543 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2552   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2211   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
 #   rebuild_database:
-#    2678   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2680   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2026 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2535 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2544   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2686   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2688   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2034 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2543 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2552   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
 #     822   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1796 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2535 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2544   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1804 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2543 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2552   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
 #     822   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
 #     822   etcdctl put plan-recovery/removed/$database
-#    1822   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2535 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2544   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2203   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
+#    1830   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2543 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2552   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2211   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
 #   verify_databases:
-#    2678   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2680   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2140   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2686   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2688   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2148   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1237,11 +1237,19 @@ print_deletion_commands() {
   info "Only if database ${database} was deleted after the backup, run: bash recover.sh --delete-database ${database}"
 }
 
+# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
+read_etcd() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") \
+    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
+  printf '%s\n' "${output}"
+}
+
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(get_key_root) || return
-  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(read_etcd get_key_root) || return
+  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -1249,7 +1257,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }

@@ -28,25 +28,25 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   rebuild_database:
-#    2221   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2223   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    1781 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2086 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2095   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2229   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2231   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    1789 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2094 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2103   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
 #     765   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1591 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2086 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2095   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1599 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2094 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2103   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
 #     765   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
 #     765   etcdctl put plan-recovery/removed/$database
-#    1617   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2086 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2095   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    1937   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
+#    1625   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2094 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2103   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    1945   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
 #   verify_databases:
-#    2221   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2223   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1881   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2229   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2231   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1889   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1064,11 +1064,19 @@ print_deletion_commands() {
   info "Only if database ${database} was deleted after the backup, run: bash recover.sh --delete-database ${database}"
 }
 
+# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
+read_etcd() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") \
+    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
+  printf '%s\n' "${output}"
+}
+
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(get_key_root) || return
-  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(read_etcd get_key_root) || return
+  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -1076,7 +1084,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }

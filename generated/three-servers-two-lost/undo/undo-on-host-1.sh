@@ -20,17 +20,17 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   stop_outdated_instances:  [if a database node may have a new primary since the restore]
-#     844   docker service scale <Postgres service>=0
+#     852   docker service scale <Postgres service>=0
 #   stop_restored_service:
-#     907   docker service scale control-plane_host-1=0
-#     929   docker kill <container>  (of control-plane_host-1)
+#     915   docker service scale control-plane_host-1=0
+#     937   docker kill <container>  (of control-plane_host-1)
 #   put_back_data:
 #     168   mv {etcd,certificates,generated.config.json} $RUN_DIR/undone/...
 #     174   mv $RUN_DIR/before/... {etcd,certificates,generated.config.json}
 #   release_other_servers:
-#     939   docker service update --replicas 0 ... {control-plane_host-2,control-plane_host-3}
+#     947   docker service update --replicas 0 ... {control-plane_host-2,control-plane_host-3}
 #   close_recovery:
-#     947   docker node update --label-rm plan.recovery <node>
+#     955   docker node update --label-rm plan.recovery <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -644,11 +644,19 @@ require_base_tools() {
   fi
 }
 
+# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
+read_etcd() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") \
+    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
+  printf '%s\n' "${output}"
+}
+
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(get_key_root) || return
-  values=$(etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(read_etcd get_key_root) || return
+  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -656,7 +664,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  etcdctl_timed get -w json --prefix "${prefix}" | jq -nc --arg prefix "${prefix}" 'input.kvs // []
+  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }
@@ -706,7 +714,7 @@ select_outdated_instances() {
   fi
   if has_marker started; then
     if is_listening "${RECOVERY_ETCD}" && load_credentials "${DATA_DIR}"; then
-      current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null) || current=''
+      current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null 3>&2) || current=''
     fi
     hold=$(get_hold_name)
     OUTDATED=$(jq -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" '
