@@ -64,3 +64,47 @@ load case
   assert_ran ' rsync .* backup@vault:acme/$'
   assert_ran ' rclone copy .* vault:acme/$'
 }
+
+@test "the rehearsal's download of the off-host copy is listed" {
+  compile_variant rsync-only "${three}" '.before = {rsync: "backup@vault:acme/"}'
+  WORLD_INTACT=yes build_world rsync-only
+  applied rsync-only/before/snapshot-on-host-1.sh
+  applied rsync-only/before/rehearse-on-host-1.sh
+  assert_ran ' rsync .* backup@vault:acme/.*\.tar .*/copy/$'
+}
+
+@test "installing and removing the start guard is listed" {
+  WORLD_INTACT=yes build_world systemd
+  applied systemd/before/install-timer-on-host-1.sh
+  assert [ -e "${WORLD}"/disk/host-1/etc/systemd/system/*.service.d/plan-start-guard.conf ]
+  applied systemd/before/install-timer-on-host-1.sh --remove
+  refute [ -e "${WORLD}"/disk/host-1/etc/systemd/system/*.service.d/plan-start-guard.conf ]
+}
+
+# back_up_and_lose FILE takes a backup of host-1 to /root/backup.tar, and then loses every server and that file.
+back_up_and_lose() {
+  applied "${bundle}/before/snapshot-on-host-1.sh"
+  cp -- "$(data_path host-1 plan-recovery/snapshots)"/*.tar "${WORLD}/disk/host-1/root/backup.tar"
+  lose_hosts host-2 host-3
+  replace_machine host-1
+  rm -f -- "$1"
+}
+
+@test "the configuration file that a new systemd machine gets from the backup is listed" {
+  local config
+  WORLD_INTACT=yes build_world systemd
+  config="${WORLD}/disk/host-1$(get_state config-file)"
+  back_up_and_lose "${config}"
+  applied systemd/01-prepare-on-host-1.sh "${fenced[@]}" --from /root/backup.tar
+  assert [ -s "${config}" ]
+}
+
+@test "the stack file that a new machine gets from an exported stack is listed" {
+  local stack_file="${WORLD}/disk/host-1/root/stack.yaml"
+  compile_variant named-stack "${three}" '.swarm.stackFile = "/root/stack.yaml"'
+  WORLD_INTACT=yes build_world named-stack
+  rm -- "${stack_file}"
+  back_up_and_lose "${stack_file}"
+  applied named-stack/01-prepare-on-host-1.sh "${fenced[@]}" --from /root/backup.tar
+  assert [ -s "${stack_file}" ]
+}

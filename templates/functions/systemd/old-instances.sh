@@ -17,7 +17,7 @@ stop_old_instance() {
 forget_old_instance() {
   local instance="$1"
   # Change: mv /etc/systemd/system/patroni-<instance>.service ${RUN_DIR}/...
-  run mv -t "${RUN_DIR}" -- "/etc/systemd/system/patroni-${instance}.service"
+  run mv -T -- "/etc/systemd/system/patroni-${instance}.service" "${RUN_DIR}/patroni-${instance}.service"
   # Change: systemctl daemon-reload
   run systemctl daemon-reload
 }
