@@ -32,38 +32,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1955   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1957   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1958   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1960   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   announce:  [rarely, if the cluster has kept its quorum]
 #     436   etcdctl put plan-recovery ...
 #   drop_membership:  [rarely, if --reattach is given]
-#    2102   docker service update --replicas 0 ... control-plane_host-2
-#    1719 ! etcdctl member remove <the member of host-2>
+#    2105   docker service update --replicas 0 ... control-plane_host-2
+#    1720 ! etcdctl member remove <the member of host-2>
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    1759   etcdctl put plan-recovery/restore/$database
+#    1760   etcdctl put plan-recovery/restore/$database
 #    1030   etcdctl put plan-recovery/removed/$database
-#    1665 ! etcdctl user delete instance-<instance>
-#    1914 ! docker service rm <service>  (each one of $database)
-#    1264 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
-#    1244 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#    1666 ! etcdctl user delete instance-<instance>
+#    1917 ! docker service rm <service>  (each one of $database)
+#    1265 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
+#    1245 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   remove_database_hosts:
-#    1955   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1957   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1644 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
-#    1888 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    1897   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    1958   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1960   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1645 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
+#    1891 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    1900   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
 #    1030   etcdctl put plan-recovery/removed/$database
 #   revoke_removed_logins:
-#    1665 ! etcdctl user delete instance-<instance>
+#    1666 ! etcdctl user delete instance-<instance>
 #   retire_service:
-#    2102   docker service update --replicas 0 ... control-plane_host-2
+#    2105   docker service update --replicas 0 ... control-plane_host-2
 #   remove_host_entry:
 #    1030   etcdctl put plan-recovery/removed/<database>
-#    1701   etcdctl del plan-recovery/retired/host-2
-#    1703 ! DELETE http://192.168.104.1:3000/v1/hosts/host-2
-#    1719 ! etcdctl member remove <the member of host-2>
+#    1702   etcdctl del plan-recovery/retired/host-2
+#    1704 ! DELETE http://192.168.104.1:3000/v1/hosts/host-2
+#    1720 ! etcdctl member remove <the member of host-2>
 #   record_retirement:  [rarely, if --retire is given]
-#    1735   etcdctl put plan-recovery/retired/host-2
+#    1736   etcdctl put plan-recovery/retired/host-2
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1227,6 +1227,7 @@ delete_database() {
   require_hosts_down "${hosts}"
   require_unchanged_spec "${database}"
   if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then request_restoration "${database}"; fi
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
   revoke_logins "${instances}"
@@ -1763,14 +1764,13 @@ request_restoration() {
 # Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
 start_job() {
   local database="$2"
-  local limit="${OPTIONS[--parallel]:-4}" directory
-  directory=$(get_database_directory "${database}")
+  local limit="${OPTIONS[--parallel]:-4}" job_directory
+  job_directory=$(get_database_directory "${database}")
   while (($(jobs -pr | wc -l) >= limit)); do wait -n || true; done
   JOBS+=("${database}")
   (
-    SCRATCH="${directory}"
-    trap 'echo "$?" 2>/dev/null >"${SCRATCH}/status"' EXIT
-    "$@"
+    trap 'echo "$?" 2>/dev/null >"${job_directory}/status"' EXIT
+    SCRATCH="${job_directory}" "$@"
   ) &
 }
 
@@ -1809,10 +1809,12 @@ update_database() {
     if is_released "${database}"; then release_database "${database}"; fi
     note_update "${database}" "${kind}"
     task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
+    # shellcheck disable=SC2016  # jq variables
     edit_removal_record "${database}" --arg task "${task}" '.update.task = $task'
     get_stored_value "/database_specs/${database}" >"${directory}/stored.json"
   fi
   wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}"
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
   require_completed_task "the update of ${database}"
 }
@@ -1835,6 +1837,7 @@ note_update() {
   local latest released=false
   latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_unreadable "${database}"
   if is_released "${database}"; then released=true; fi
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson released "${released}" \
     '.update = {$kind, $after, $released}'
 }

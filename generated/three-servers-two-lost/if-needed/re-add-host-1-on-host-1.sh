@@ -35,53 +35,53 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    2686   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2688   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2693   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2695   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    2234   etcdctl put plan-recovery/restore/$database
+#    2238   etcdctl put plan-recovery/restore/$database
 #     822   etcdctl put plan-recovery/removed/$database
-#    2045 ! etcdctl user delete instance-<instance>
-#    2638 ! docker service rm <service>  (each one of $database)
-#    1184 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
-#    1164 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#    2048 ! etcdctl user delete instance-<instance>
+#    2645 ! docker service rm <service>  (each one of $database)
+#    1185 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
+#    1165 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   restore_from_repository:  [rarely, if --restore-database was given]
-#    2341   etcdctl del plan-recovery/restore/$database
-#    1164 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
-#    2381   etcdctl put plan-recovery/restore/$database
-#    2383   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
-#    2686   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2688   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2345   etcdctl del plan-recovery/restore/$database
+#    1165 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#    2385   etcdctl put plan-recovery/restore/$database
+#    2387   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
+#    2693   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2695   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #     822   etcdctl put plan-recovery/removed/$database
-#    2034 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2543 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2552   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    1804 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2543 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2552   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    1830   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2543 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2552   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2211   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
+#    2037 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2550 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2559   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    1805 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2550 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2559   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1832   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2550 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2559   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2214   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
 #   rebuild_database:
-#    2686   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2688   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2034 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2543 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2552   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2693   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2695   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2037 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2550 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2559   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
 #     822   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1804 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2543 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2552   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1805 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2550 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2559   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
 #     822   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
 #     822   etcdctl put plan-recovery/removed/$database
-#    1830   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2543 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2552   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2211   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
+#    1832   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2550 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2559   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2214   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
 #   verify_databases:
-#    2686   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2688   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2148   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2693   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2695   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2151   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1147,6 +1147,7 @@ delete_database() {
   require_hosts_down "${hosts}"
   require_unchanged_spec "${database}"
   if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then request_restoration "${database}"; fi
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
   revoke_logins "${instances}"
@@ -1823,6 +1824,7 @@ add_database_hosts() {
   if [[ "${added}" != "${hosts}" ]] && jq -e '.state == "failed"' "${directory}/database.json" >/dev/null; then
     add_repair_note "${database}" "an earlier attempt to add ${hosts} did not finish, so its copy may be incomplete"
   fi
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile request "${directory}/addition.json" \
     --arg added "${added}" '.hosts[$added / "," | .[]].is_being_added = true
     | .first_backups += [$request[0].spec.nodes[] | select(.source_node and .backup_config.repositories[0]).name]'
@@ -1830,6 +1832,7 @@ add_database_hosts() {
   # Change: POST ${RECOVERY_API}/v1/databases/${database}?force_update=true
   update_database "${database}" addition force_update=true
   report_reset_services "${database}" "${hosts}"
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVED_SERVERS}" \
     'del(.update, .hosts[$hosts / "," | .[]]) | .voters = $voters / "\n" | .moved = $moved / "\n"'
 }
@@ -2078,7 +2081,7 @@ build_database_report() {
     remote_notes=$(get_keys_below plan-recovery/repairs/)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
-      follow_ups=$(list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}")
+      follow_ups=$(read_etcd list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}")
       row=$(jq -c --argjson notes "${remote_notes}" \
         '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
       repairs=$(list_repairs "${row}")
@@ -2214,6 +2217,7 @@ take_first_backups() {
       wait_for_task "the backup of ${database} ${node}" "/v1/databases/${database}/tasks/${task}"
       require_completed_task "the backup of ${database} ${node}"
     fi
+    # shellcheck disable=SC2016  # jq variables
     edit_removal_record "${database}" --arg node "${node}" '.first_backups -= [$node]'
   done
 }
@@ -2407,6 +2411,7 @@ record_missing_hosts() {
   local database="$1" voters="$2"
   local directory
   directory=$(get_database_directory "${database}")
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile order "${directory}/order.json" --arg voters "${voters}" \
     --slurpfile request "${directory}/request.json" '
     def placement: [.spec | .nodes, .services | .[]? | [.host_ids[] as $host | [$host, .name // .service_id]][]];
@@ -2418,14 +2423,13 @@ record_missing_hosts() {
 # Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
 start_job() {
   local database="$2"
-  local limit="${OPTIONS[--parallel]:-4}" directory
-  directory=$(get_database_directory "${database}")
+  local limit="${OPTIONS[--parallel]:-4}" job_directory
+  job_directory=$(get_database_directory "${database}")
   while (($(jobs -pr | wc -l) >= limit)); do wait -n || true; done
   JOBS+=("${database}")
   (
-    SCRATCH="${directory}"
-    trap 'echo "$?" 2>/dev/null >"${SCRATCH}/status"' EXIT
-    "$@"
+    trap 'echo "$?" 2>/dev/null >"${job_directory}/status"' EXIT
+    SCRATCH="${job_directory}" "$@"
   ) &
 }
 
@@ -2464,10 +2468,12 @@ update_database() {
     if is_released "${database}"; then release_database "${database}"; fi
     note_update "${database}" "${kind}"
     task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
+    # shellcheck disable=SC2016  # jq variables
     edit_removal_record "${database}" --arg task "${task}" '.update.task = $task'
     get_stored_value "/database_specs/${database}" >"${directory}/stored.json"
   fi
   wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}"
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
   require_completed_task "the update of ${database}"
 }
@@ -2490,6 +2496,7 @@ note_update() {
   local latest released=false
   latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_unreadable "${database}"
   if is_released "${database}"; then released=true; fi
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson released "${released}" \
     '.update = {$kind, $after, $released}'
 }

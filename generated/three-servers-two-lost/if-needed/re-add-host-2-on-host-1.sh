@@ -28,25 +28,25 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   rebuild_database:
-#    2229   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2231   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    1789 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2094 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2103   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2234   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2236   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    1791 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2099 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2108   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
 #     765   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
 #    1599 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2094 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2103   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2099 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2108   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
 #     765   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
 #     765   etcdctl put plan-recovery/removed/$database
-#    1625   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2094 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2103   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    1945   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
+#    1626   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2099 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2108   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    1947   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
 #   verify_databases:
-#    2229   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2231   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1889   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2234   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2236   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1891   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1618,6 +1618,7 @@ add_database_hosts() {
   if [[ "${added}" != "${hosts}" ]] && jq -e '.state == "failed"' "${directory}/database.json" >/dev/null; then
     add_repair_note "${database}" "an earlier attempt to add ${hosts} did not finish, so its copy may be incomplete"
   fi
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile request "${directory}/addition.json" \
     --arg added "${added}" '.hosts[$added / "," | .[]].is_being_added = true
     | .first_backups += [$request[0].spec.nodes[] | select(.source_node and .backup_config.repositories[0]).name]'
@@ -1625,6 +1626,7 @@ add_database_hosts() {
   # Change: POST ${RECOVERY_API}/v1/databases/${database}?force_update=true
   update_database "${database}" addition force_update=true
   report_reset_services "${database}" "${hosts}"
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVED_SERVERS}" \
     'del(.update, .hosts[$hosts / "," | .[]]) | .voters = $voters / "\n" | .moved = $moved / "\n"'
 }
@@ -1819,7 +1821,7 @@ build_database_report() {
     remote_notes=$(get_keys_below plan-recovery/repairs/)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
-      follow_ups=$(list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}")
+      follow_ups=$(read_etcd list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}")
       row=$(jq -c --argjson notes "${remote_notes}" \
         '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
       repairs=$(list_repairs "${row}")
@@ -1948,6 +1950,7 @@ take_first_backups() {
       wait_for_task "the backup of ${database} ${node}" "/v1/databases/${database}/tasks/${task}"
       require_completed_task "the backup of ${database} ${node}"
     fi
+    # shellcheck disable=SC2016  # jq variables
     edit_removal_record "${database}" --arg node "${node}" '.first_backups -= [$node]'
   done
 }
@@ -1969,14 +1972,13 @@ has_nodes_to_follow() {
 # Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
 start_job() {
   local database="$2"
-  local limit="${OPTIONS[--parallel]:-4}" directory
-  directory=$(get_database_directory "${database}")
+  local limit="${OPTIONS[--parallel]:-4}" job_directory
+  job_directory=$(get_database_directory "${database}")
   while (($(jobs -pr | wc -l) >= limit)); do wait -n || true; done
   JOBS+=("${database}")
   (
-    SCRATCH="${directory}"
-    trap 'echo "$?" 2>/dev/null >"${SCRATCH}/status"' EXIT
-    "$@"
+    trap 'echo "$?" 2>/dev/null >"${job_directory}/status"' EXIT
+    SCRATCH="${job_directory}" "$@"
   ) &
 }
 
@@ -2015,10 +2017,12 @@ update_database() {
     if is_released "${database}"; then release_database "${database}"; fi
     note_update "${database}" "${kind}"
     task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
+    # shellcheck disable=SC2016  # jq variables
     edit_removal_record "${database}" --arg task "${task}" '.update.task = $task'
     get_stored_value "/database_specs/${database}" >"${directory}/stored.json"
   fi
   wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}"
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
   require_completed_task "the update of ${database}"
 }
@@ -2041,6 +2045,7 @@ note_update() {
   local latest released=false
   latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_unreadable "${database}"
   if is_released "${database}"; then released=true; fi
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson released "${released}" \
     '.update = {$kind, $after, $released}'
 }

@@ -61,6 +61,7 @@ delete_database() {
   require_hosts_down "${hosts}"
   require_unchanged_spec "${database}"
   if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then request_restoration "${database}"; fi
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
   revoke_logins "${instances}"

@@ -240,6 +240,7 @@ add_database_hosts() {
   if [[ "${added}" != "${hosts}" ]] && jq -e '.state == "failed"' "${directory}/database.json" >/dev/null; then
     add_repair_note "${database}" "an earlier attempt to add ${hosts} did not finish, so its copy may be incomplete"
   fi
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile request "${directory}/addition.json" \
     --arg added "${added}" '.hosts[$added / "," | .[]].is_being_added = true
     | .first_backups += [$request[0].spec.nodes[] | select(.source_node and .backup_config.repositories[0]).name]'
@@ -247,6 +248,7 @@ add_database_hosts() {
   # Change: POST ${RECOVERY_API}/v1/databases/${database}?force_update=true
   update_database "${database}" addition force_update=true
   report_reset_services "${database}" "${hosts}"
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVED_SERVERS}" \
     'del(.update, .hosts[$hosts / "," | .[]]) | .voters = $voters / "\n" | .moved = $moved / "\n"'
 }

@@ -43,6 +43,7 @@ take_first_backups() {
       wait_for_task "the backup of ${database} ${node}" "/v1/databases/${database}/tasks/${task}"
       require_completed_task "the backup of ${database} ${node}"
     fi
+    # shellcheck disable=SC2016  # jq variables
     edit_removal_record "${database}" --arg node "${node}" '.first_backups -= [$node]'
   done
 }

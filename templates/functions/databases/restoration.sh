@@ -190,6 +190,7 @@ record_missing_hosts() {
   local database="$1" voters="$2"
   local directory
   directory=$(get_database_directory "${database}")
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile order "${directory}/order.json" --arg voters "${voters}" \
     --slurpfile request "${directory}/request.json" '
     def placement: [.spec | .nodes, .services | .[]? | [.host_ids[] as $host | [$host, .name // .service_id]][]];

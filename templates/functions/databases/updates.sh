@@ -3,14 +3,13 @@
 # Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
 start_job() {
   local database="$2"
-  local limit="${OPTIONS[--parallel]:-4}" directory
-  directory=$(get_database_directory "${database}")
+  local limit="${OPTIONS[--parallel]:-4}" job_directory
+  job_directory=$(get_database_directory "${database}")
   while (($(jobs -pr | wc -l) >= limit)); do wait -n || true; done
   JOBS+=("${database}")
   (
-    SCRATCH="${directory}"
-    trap 'echo "$?" 2>/dev/null >"${SCRATCH}/status"' EXIT
-    "$@"
+    trap 'echo "$?" 2>/dev/null >"${job_directory}/status"' EXIT
+    SCRATCH="${job_directory}" "$@"
   ) &
 }
 
@@ -49,10 +48,12 @@ update_database() {
     if is_released "${database}"; then release_database "${database}"; fi
     note_update "${database}" "${kind}"
     task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
+    # shellcheck disable=SC2016  # jq variables
     edit_removal_record "${database}" --arg task "${task}" '.update.task = $task'
     get_stored_value "/database_specs/${database}" >"${directory}/stored.json"
   fi
   wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}"
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
   require_completed_task "the update of ${database}"
 }
@@ -75,6 +76,7 @@ note_update() {
   local latest released=false
   latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_unreadable "${database}"
   if is_released "${database}"; then released=true; fi
+  # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson released "${released}" \
     '.update = {$kind, $after, $released}'
 }

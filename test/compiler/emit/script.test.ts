@@ -115,7 +115,7 @@ test('the backup schedule, retention and targets come from the inventory', () =>
   const snapshot = getScript(plan, 'before/snapshot-on-s-2.sh');
   expect(snapshot).toContain('prune_backups 30 5');
   expect(snapshot).toContain("'nas:acme/'");
-  expect(snapshot).toContain("'s3:acme'");
+  expect(snapshot).toContain("'s3:acme/'");
   const timer = getScript(plan, 'before/install-timer-on-s-2.sh');
   expect(timer).toContain("'*-*-* 23:00'");
   expect(timer).toContain("'Sun *-*-* 00:30'");
