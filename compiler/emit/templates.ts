@@ -45,6 +45,7 @@ export function loadTemplates() {
     alerts: read('alerts.yml.hbs'),
     /** The jq programs of triage.sh. */
     evidence: ['facts', 'verdict', 'findings'].map((name) => read(`triage/${name}.jq`)).join('\n'),
+    orchestratorEvidence: { swarm: read('triage/swarm.jq'), systemd: read('triage/systemd.jq') },
     report: read('triage/report.jq'),
     compare: read('triage/compare.jq'),
     runbook: read('runbook.md.hbs'),

@@ -23,7 +23,10 @@ export function emitTriage(plan: Plan, templates: Templates): readonly EmittedFi
     backupMaxHours: backupMaxHours[before.schedule],
     stackFile: orchestrator === 'swarm' ? (stackFile ?? 'plan-recovery/stack.yaml') : null,
     programs: [
-      { name: 'EVIDENCE_JQ', text: templates.evidence.trimEnd() },
+      {
+        name: 'EVIDENCE_JQ',
+        text: `${templates.orchestratorEvidence[orchestrator]}\n${templates.evidence.trimEnd()}`,
+      },
       { name: 'REPORT_JQ', text: templates.report.trimEnd() },
       { name: 'COMPARE_JQ', text: templates.compare.trimEnd() },
     ],

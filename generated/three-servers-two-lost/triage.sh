@@ -153,6 +153,20 @@ print_report() {
 # ---- jq programs
 
 read -rd '' EVIDENCE_JQ <<'JQ' || true
+def orchestrator_probe: "swarm";
+
+# Phase 1 refuses to run while etcd has quorum, so a Swarm that has lost its own needs other advice.
+def with_orchestrator_advice($facts; $verdict):
+  if .about != "swarm" or $verdict.state != "kept" then .
+  elif $facts.orchestrator_state.revivable then
+    .remedy = "start the other managers. If most are lost for good, paste this on one manager only. It restarts "
+      + "that host's containers; running managers rejoin within two minutes, and etcd needs no recovery:"
+    | .commands = ["docker swarm init --force-new-cluster --advertise-addr \($facts.orchestrator_state.address // $facts.own.address)"]
+  elif $facts.orchestrator_state.orphaned then
+    .remedy = "start a manager, or run triage.sh on one that is up. If none is left, run docker swarm leave --force "
+      + "on every host, which stops its containers, then bash recover.sh on one server: it creates a new Swarm"
+  else . end;
+
 # Turns the output of the probes into the facts of evidence/1. A value that no probe reported stays null.
 # Input: "PROBE:LINE" lines. The functions below take an object with the lines of each probe.
 
@@ -267,7 +281,8 @@ def read_facts:
       checks: read_checks, service_state: fields("controlPlane").state, is_misconfigured: (exit_status("service") == 78),
       tools: (fields("tools") | map_values({state: .})), has_all_tool_results: (exit_status("tools") == 0),
       services: (fields("services") | with_entries(select(.key | IN($hosts[].service)))),
-      port_conflicts: read_port_conflicts($hosts), hanging_paths: (.hanging // []), swarm_node: fields("swarm"),
+      port_conflicts: read_port_conflicts($hosts), hanging_paths: (.hanging // []),
+      orchestrator_state: fields(orchestrator_probe),
       holds: ([.holds[]? | select(endswith(" held")) | rtrimstr(" held")] | unique),
       alarm: {name: fields("alarm").alarm, commands: [.alarm[]? | select(startswith("command ")) | ltrimstr("command ")]},
       recoveries: [pairs("recoveries") | {folder: .key, state: .value}],
@@ -430,18 +445,6 @@ def check_finding:
     else finding("unknown"; $about; "could not verify that \(.claim): \(.error // .last_line // "status \(.status)")")
       + {remedy: .fix} end;
 
-# Phase 1 refuses to run while etcd has quorum, so a Swarm that has lost its own needs other advice.
-def with_swarm_advice($facts; $verdict):
-  if .about != "swarm" or $verdict.state != "kept" then .
-  elif $facts.swarm_node.revivable then
-    .remedy = "start the other managers. If most are lost for good, paste this on one manager only. It restarts "
-      + "that host's containers; running managers rejoin within two minutes, and etcd needs no recovery:"
-    | .commands = ["docker swarm init --force-new-cluster --advertise-addr \($facts.swarm_node.address // $facts.own.address)"]
-  elif $facts.swarm_node.orphaned then
-    .remedy = "start a manager, or run triage.sh on one that is up. If none is left, run docker swarm leave --force "
-      + "on every host, which stops its containers, then bash recover.sh on one server: it creates a new Swarm"
-  else . end;
-
 # Backups are verified in turn, so all but the first that timed out were never reached.
 def reportable_checks:
   . - (map(select(.status == null and (.name | startswith("snapshot.")))) | sort_by(.name | length, .) | .[1:]);
@@ -458,7 +461,7 @@ read_probes | read_facts | . as $facts | verdict as $verdict
       (.hosts[] | select(.mode == "server") | server_finding($verdict), clock_finding), membership_finding,
       (.port_conflicts[] | port_finding), service_finding, (.hanging_paths[] | hanging_path_finding),
       (.data | data_finding), tool_findings, (.recoveries[] | recovery_finding),
-      (.checks | reportable_checks[] | check_finding | with_swarm_advice($facts; $verdict))
+      (.checks | reportable_checks[] | check_finding | with_orchestrator_advice($facts; $verdict))
       | .what |= gsub("[[:cntrl:]]"; " ")
     ]
   } + .extra

@@ -653,7 +653,7 @@ collect_configuration() {
   fi
 }
 
-# Prints what is really running, which the inventory and the stack file only claim to describe.
+# Prints what is really running, which the inventory only claims to describe.
 describe_control_plane() {
   local version tls_files service etcd_version
   version=$(get_api_version "${API_URL}")

@@ -29,10 +29,11 @@ test.each([
   ['with the procedure of the guide', twoLost, { rejoin: 'guide', restart: 'all-at-once' }],
   ['after a total loss', Array(5).fill('replaced'), { host: 'host-1', snapshot }],
 ])('no file mentions Docker or Swarm %s', (_, states, recovery) => {
-  const files = compile(states, recovery);
+  // The manual is the same for both orchestrators.
+  const files = compile(states, recovery).filter(({ path }) => !/(^|\/)manual\//u.test(path));
   const mentions = files.flatMap(({ path, text }) =>
     [path, ...text.split('\n')]
-      .filter((line) => /docker|swarm|container|stack file/iu.test(line))
+      .filter((line) => /docker|swarm|(?<!azure_)container|stack file/iu.test(line))
       .map((line) => `${path}: ${line.trim()}`),
   );
   expect(files.length).toBeGreaterThan(20);

@@ -1,0 +1,13 @@
+def orchestrator_probe: "swarm";
+
+# Phase 1 refuses to run while etcd has quorum, so a Swarm that has lost its own needs other advice.
+def with_orchestrator_advice($facts; $verdict):
+  if .about != "swarm" or $verdict.state != "kept" then .
+  elif $facts.orchestrator_state.revivable then
+    .remedy = "start the other managers. If most are lost for good, paste this on one manager only. It restarts "
+      + "that host's containers; running managers rejoin within two minutes, and etcd needs no recovery:"
+    | .commands = ["docker swarm init --force-new-cluster --advertise-addr \($facts.orchestrator_state.address // $facts.own.address)"]
+  elif $facts.orchestrator_state.orphaned then
+    .remedy = "start a manager, or run triage.sh on one that is up. If none is left, run docker swarm leave --force "
+      + "on every host, which stops its containers, then bash recover.sh on one server: it creates a new Swarm"
+  else . end;
