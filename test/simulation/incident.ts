@@ -3,13 +3,13 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { emitBundle } from '../../compiler/bundle/bundle.ts';
-import { loadTemplates } from '../../compiler/emit/templates.ts';
+import { loadTemplates, type Templates } from '../../compiler/emit/templates.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
 import { buildPlans } from '../../compiler/pipeline/compile.ts';
 import { createInventory, type Scenario } from './scenario.ts';
 import { bundlesDirectory, changeWorld, resetWorld, runOnHost, writeWorld } from './world.ts';
 
-const templates = loadTemplates();
+const templates = disableFunction(loadTemplates());
 
 /** Where the operator keeps a copy of the first host's backup. */
 export const offsiteBackup = join(bundlesDirectory, 'backup.tar');
@@ -31,14 +31,16 @@ function compileBundle(inventory: object, directory: string): void {
   if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
   for (const file of emitBundle(buildPlans(parsed.inventory), text, templates)) {
     mkdirSync(dirname(join(directory, file.path)), { recursive: true });
-    writeFileSync(join(directory, file.path), disableFunction(file.text), { mode: file.mode });
+    writeFileSync(join(directory, file.path), file.text, { mode: file.mode });
   }
 }
 
 /** Shows that the simulation finds a fault: DISABLE=hold_promotions makes that function do nothing. */
-function disableFunction(script: string): string {
+function disableFunction(original: Templates): Templates {
   const { DISABLE: name } = process.env;
-  return name ? script.replace(`\n${name}() {\n`, '$&  return 0\n') : script;
+  const edit = (library: string) => library.replace(`\n${name}() {\n`, '$&  return 0\n');
+  const { swarm, systemd } = original.library;
+  return { ...original, library: { swarm: edit(swarm), systemd: edit(systemd) } };
 }
 
 export function stageIncident(scenario: Scenario): void {
