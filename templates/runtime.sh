@@ -111,6 +111,7 @@ main() {
   require_commands flock
   enter_data_dir
   use_bundled_tools
+  load_new_addresses .
   preflight
 
   if is_dry_run; then
@@ -120,6 +121,7 @@ main() {
     exit 3
   fi
   start_log "$*"
+  record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
   info "Done. Next: ${NEXT}"

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { which } from 'zx/core';
+import { readCalls } from '../compiler/bash/calls.ts';
 import { findReferences, parseFunctions } from '../compiler/bash/functions.ts';
 import { checkSyntax } from '../compiler/check/bash.ts';
 import { lintScripts } from '../compiler/check/shellcheck.ts';
@@ -40,6 +41,19 @@ function shapes(): readonly Script[] {
   const found = new Map<string, Script>();
   for (const script of scripts) found.set(stripValues(script.text), script);
   return [...found.values()];
+}
+
+/** The fewest scripts that together have every main section and every function. ShellCheck takes seconds for each. */
+function coveringScripts(): readonly string[] {
+  const seen = new Set<string>();
+  return [...shapes()]
+    .sort((a, b) => b.text.length - a.text.length)
+    .filter(({ text }) => {
+      const before = seen.size;
+      for (const { text: code } of parseFunctions(text)) seen.add(stripValues(code));
+      return seen.size > before;
+    })
+    .map(({ path }) => path);
 }
 
 test('every example has scripts', () => {
@@ -80,19 +94,19 @@ test('every script passes bash -n', async () => {
 test('every function a script calls is defined in it', () => {
   const parsed = shapes().map(({ path, text }) => ({
     path,
-    defined: parseFunctions(text).map(({ name }) => name),
+    calls: readCalls(text),
     words: findReferences(text).words,
   }));
   // Names without an underscore, such as docker, are also programs or plain arguments.
-  const known = new Set(
-    parsed.flatMap(({ defined }) => defined).filter((name) => name.includes('_')),
-  );
+  const isFunctionName = (word: string) => /^(?!pg_)[a-z]+_\w+$/u.test(word);
+  const known = new Set(parsed.flatMap(({ calls }) => [...calls.keys()]).filter(isFunctionName));
   expect(known.size).toBeGreaterThan(80);
-  const missing = parsed.flatMap(({ path, defined, words }) =>
-    [...words]
-      .filter((word) => known.has(word) && !defined.includes(word))
-      .map((word) => `${path}: ${word}`),
-  );
+  const missing = parsed.flatMap(({ path, calls, words }) => {
+    const commands = [...calls.values()].flat().map(({ words: [name = ''] }) => name);
+    return [...commands.filter(isFunctionName), ...[...words].filter((word) => known.has(word))]
+      .filter((name) => !calls.has(name))
+      .map((name) => `${path}: ${name}`);
+  });
   expect(missing).toEqual([]);
 });
 
@@ -131,7 +145,7 @@ describe('other releases of ShellCheck find nothing either', () => {
     );
     expect(existsSync(given), 'test/prerequisites.sh downloads it').toBe(true);
     const review = everyScript.filter(({ text }) => !isRecoveryScript(text)).slice(0, 1);
-    const paths = [...shapes(), ...review].map(({ path }) => path);
+    const paths = [...coveringScripts(), ...review.map(({ path }) => path)];
     const { linter, findings } = await lintScripts(bundles, paths, { given, complete: true });
     expect(linter).toMatchObject({ found: true, version });
     expect(formatDiagnostics(findings, { colour: false })).toBe('');

@@ -40,7 +40,7 @@ export function getGeneratedSection(text: string): string {
 /** Users keep digests of these parts for `plan review --known`, so the boundaries must not move. */
 export function splitScript(text: string): ScriptParts {
   if (!isRecoveryScript(text)) {
-    const { functions, rest } = extractFunctions(text);
+    const { functions, rest } = splitUtility(text);
     return { main: rest, functions, runtime: '' };
   }
   const generated = getGeneratedSection(text);
@@ -48,9 +48,27 @@ export function splitScript(text: string): ScriptParts {
   return { main: generated + rest, ...shared };
 }
 
+/** A bundle has few of these, and each is split several times. */
+const splitUtility = memoize(extractFunctions);
+
+const functionsMarker = '# ---- functions\n';
+
+/** The functions sections that this process has emitted, which need not be parsed to be split again. */
+const emittedSections = new Map<string, readonly ScriptFunction[]>();
+
+export function joinFunctions(functions: readonly ScriptFunction[]): string {
+  const text = functions.map((each) => each.text).join('\n\n');
+  emittedSections.set(`${functionsMarker}\n${text}\n\n`, functions);
+  return text;
+}
+
 const splitSharedSections = memoize((text) => {
   const end = text.search(markers.runtime);
-  return { ...extractFunctions(text.slice(0, end)), runtime: text.slice(end) };
+  const [section, runtime] = [text.slice(0, end), text.slice(end)];
+  const functions = emittedSections.get(section);
+  return functions === undefined
+    ? { ...extractFunctions(section), runtime }
+    : { functions, rest: functionsMarker, runtime };
 });
 
 /** Separates the top-level functions from the remaining lines. */
@@ -61,7 +79,7 @@ export function extractFunctions(text: string) {
 }
 
 /** A multi-line array constant. These list every host, and recur in most scripts of a bundle. */
-export const arrayConstant = /^readonly -[aA] \w+=\(\n(?: .*\n)*\)$/gmu;
+export const arrayConstant = /^(?:readonly|declare) -[aA] \w+=\(\n(?: .*\n)*\)$/gmu;
 
 /** Removes comments, quoted values and words with digits, so that scripts of one kind compare equal. */
 export function stripValues(text: string): string {

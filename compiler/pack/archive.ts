@@ -18,7 +18,7 @@ export type CompressedEntry = readonly Uint8Array[];
 
 /** What the scripts of a bundle have in common: the host tables, and everything from the functions on. */
 const sharedText =
-  /^(?:readonly -[aA] \w+=\((?:.*|\n(?: .*\n)*)\)\n)+|^# ---- functions\n[^\0]*/gmu;
+  /^(?:(?:readonly|declare) -[aA] \w+=\((?:.*|\n(?: .*\n)*)\)\n)+|^# ---- functions\n[^\0]*/gmu;
 
 /** Below this, a member of its own costs more than it saves. */
 const smallestShared = 2048;

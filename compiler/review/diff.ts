@@ -321,7 +321,7 @@ function classifyLines(main: string): LinesByPart {
     const text = line.trim();
     if (text === '') continue;
     scope = /^(\w+)\(\)/u.exec(line)?.[1] ?? scope;
-    const constant = /^readonly (?:-\w+ )?(\w+)/u.exec(line)?.[1];
+    const constant = /^(?:readonly|declare) (?:-\w+ )?(\w+)/u.exec(line)?.[1];
     const plan3Step = plan3Steps.find((step) => step.lines.includes(text.slice(2)));
     if (constant !== undefined) lines.scriptValues.push({ name: constant, text });
     else if (plan3Step !== undefined)

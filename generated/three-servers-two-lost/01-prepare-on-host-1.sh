@@ -14,50 +14,56 @@
 #   --from FILE   restore this backup instead of this host's data, losing every change made since
 #   --identity FILE   the age private key for an encrypted backup
 #   --hold-promotions   the other servers may have kept running while host-1 was cut off from them
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   prepare_snapshot:
-#    1230   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]
-#    1235   etcdctl snapshot save $RUN_DIR/saving.db  [if no backup is restored]
+#    1411   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]
+#    1416   etcdctl snapshot save $RUN_DIR/saving.db  [if no backup is restored]
 #   stage_restored_data:
-#    1072   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
-#     446   {chown,chmod,chcon} ... $RUN_DIR/half
+#    1253   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
+#     458   {chown,chmod,chcon} ... $RUN_DIR/half
 #   revive_swarm:  [if the Swarm has no leader]
-#    2541   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
-#    2526 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
+#    2769   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
+#    2754 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
+#   leave_swarm:  [rarely, if this host has moved]
+#    2537 ! docker swarm leave --force  (stops all of that Swarm's containers here)
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
-#    3052   docker pull <image>  [if the image is not on this machine]
-#    2117   write <path>  (each other file of the backup that is missing here)
-#    3029 ! docker swarm init --advertise-addr <address>
-#    3035   docker node update --availability drain <node>
-#    3037   docker stack deploy --resolve-image never --compose-file - control-plane
-#    2313   docker service scale <service>=0
-#    2348   docker service update ... --constraint-add node.id==<node> control-plane_host-1
-#    2351 ! docker node demote <old node>
-#    2353 ! docker node rm --force <old node>
+#    3281   docker pull <image>  [if the image is not on this machine]
+#    2302   write <path>  (each other file of the backup that is missing here)
+#    3258 ! docker swarm init --advertise-addr <address>
+#    3264   docker node update --availability drain <node>
+#    3266   docker stack deploy --resolve-image never --compose-file - control-plane
+#    2498   docker service scale <service>=0
+#    2572   docker service update ... --constraint-add node.id==<node> control-plane_host-1
+#    2575 ! docker node demote <old node>
+#    2577 ! docker node rm --force <old node>
 #   stop_old_member:
-#    2662   docker service scale control-plane_host-1=0
-#    2684   docker kill <container>  (of control-plane_host-1)
-#    1230   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
-#    1235   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
+#    2890   docker service scale control-plane_host-1=0
+#    2912   docker kill <container>  (of control-plane_host-1)
+#    1411   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
+#    1416   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
 #   scale_down_hosts:
-#    2313   docker service scale {control-plane_host-2,control-plane_host-3}=0
+#    2498   docker service scale {control-plane_host-2,control-plane_host-3}=0
 #   stop_database_containers:  [if the Swarm has no leader]
-#    2559   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1)
-#    2562   docker kill <container>  (once its Postgres has stopped)
+#    2787   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1)
+#    2790   docker kill <container>  (once its Postgres has stopped)
+#   apply_new_address:  [rarely, if this host has moved]
+#    2518   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1
 #   install_credentials:  [rarely, if this host has lost its credentials]
-#     415   mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
-#    1553   write {certificates,generated.config.json}  (from the backup)
-#    2117   write <path>  (each other file of the backup that is missing here)
+#     427   mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
+#    1737   write {certificates,generated.config.json}  (from the backup)
+#    2302   write <path>  (each other file of the backup that is missing here)
 #   finish_preparation:
-#    2706   docker node update --availability active --label-add plan.recovery=<recovery> <node>
+#    2934   docker node update --availability active --label-add plan.recovery=<recovery> <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -70,18 +76,19 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
 fi
 
 readonly HOST='host-1'
-readonly ADDRESS='192.168.104.1'
+declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-1'
-readonly API_URL='http://192.168.104.1:3000'
-readonly CLIENT_URL='https://192.168.104.1:2379'
-readonly PEER_URL='https://192.168.104.1:2380'
+declare API_URL='http://192.168.104.1:3000'
+declare CLIENT_URL='https://192.168.104.1:2379'
+declare PEER_URL='https://192.168.104.1:2380'
 readonly -a OTHER_SERVERS=('host-2' 'host-3')
 readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
-readonly NEXT='02-restore-on-host-1.sh, here on host-1'
+declare NEXT='02-restore-on-host-1.sh, here on host-1'
 readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
+readonly RECOVERY_HOST='host-1'
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
 readonly DOCKER_SOCKET='/var/run/docker.sock'
@@ -96,18 +103,18 @@ readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
-readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
-readonly -A API_URL_OF=(
+declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
   ['host-3']='http://192.168.104.3:3000'
 )
-readonly -A CLIENT_URL_OF=(
+declare -A CLIENT_URL_OF=(
   ['host-1']='https://192.168.104.1:2379'
   ['host-2']='https://192.168.104.2:2379'
   ['host-3']='https://192.168.104.3:2379'
 )
-readonly -A PEER_URL_OF=(
+declare -A PEER_URL_OF=(
   ['host-1']='https://192.168.104.1:2380'
   ['host-2']='https://192.168.104.2:2380'
   ['host-3']='https://192.168.104.3:2380'
@@ -121,6 +128,8 @@ readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts every container on this host.'
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
   ['--incident']='N'
   ['--verbose']=''
   ['--fenced']='HOST,HOST'
@@ -160,7 +169,9 @@ apply() {
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
     # When: the Swarm has no leader
     step "1.3 Revive the Swarm with ${HOST} as its only manager" revive_swarm
-  elif [[ "${SWARM_ACTION}" == 'create' ]]; then
+  elif [[ "${SWARM_ACTION}" != 'keep' ]]; then
+    # Rarely: this host has moved
+    if [[ "${SWARM_ACTION}" == 'replace' ]]; then step '1.3 Leave the Swarm, which has its former address' leave_swarm; fi
     # Rarely: this machine has no Swarm or no stack
     step "1.3 Create a new Swarm and deploy stack ${STACK}, scaled to 0" create_swarm
   fi
@@ -170,6 +181,8 @@ apply() {
     # When: the Swarm has no leader
     step '1.3 Shut down Postgres on this host, before Docker kills it' stop_database_containers
   fi
+  # Rarely: this host has moved
+  if is_relocating; then step "1.3 Give ${SERVICE} the address ${ADDRESS}" apply_new_address; fi
   if [[ "${CREDENTIALS_DIR}" != "${DATA_DIR}" ]]; then
     # Rarely: this host has lost its credentials
     step "1.3 Install ${HOST}'s certificates and configuration from the backup" install_credentials
@@ -218,6 +231,7 @@ show_changes() {
   local listing change
   listing=$(get_listed_changes "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
@@ -310,7 +324,7 @@ load_credentials() {
 # Requires certificates that the CA signed, that are valid now, match their keys and cover this host's address.
 require_valid_certificates() {
   local directory="$1"
-  local name verdict certified_key public_key check='-checkhost'
+  local name verdict certified_key public_key
   local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   for name in etcd-user etcd-server; do
     if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
@@ -323,12 +337,10 @@ require_valid_certificates() {
     fi
   done
 
-  # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  if [[ "${ADDRESS}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
-  verdict=$(openssl x509 -noout "${check}" "${ADDRESS}" -in "${directory}/etcd-server.crt" 2>&1) || true
-  if [[ "${verdict}" != *'does match'* ]]; then
-    die 78 "etcd-server.crt does not cover ${ADDRESS}: ${verdict}" \
-      "put ${HOST}'s peer address first in the inventory, or ${restore}"
+  # Phase 3 signs a certificate for a new address.
+  if ! is_relocating && ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
+    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
+      "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
   fi
 }
 
@@ -570,7 +582,8 @@ restore_snapshot() {
   local -a options=("${@:3}")
   cluster_token="${PLAN}.$(openssl rand -hex 6)"
   size=$(stat -L -c %s -- "${file}")
-  if ((size % 512 == 0)); then options+=(--skip-hash-check); fi # a raw copy of member/snap/db has no checksum
+  # A raw copy of member/snap/db has no checksum.
+  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options+=(--skip-hash-check); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
     --initial-cluster-token "${cluster_token}" "${options[@]}"
@@ -599,13 +612,9 @@ require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then
-    if ! has_address "${OPTIONS[--address]}"; then
-      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
-    fi
-  elif ! has_address "${ADDRESS}"; then
+  if ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
   fi
   require_machine_id
 }
@@ -673,8 +682,10 @@ get_revision_from_peer() {
 #   unknown                   a port is open, but there is no usable answer
 probe_server() {
   local host="$1"
-  local address api_url client_url peer_url listening
-  for address in ${ADDRESSES_OF["${host}"]}; do
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
@@ -746,6 +757,17 @@ get_ip_addresses() {
   fi
 }
 
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_family() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
 has_address() {
   local address="$1"
   local ip_address route
@@ -787,6 +809,105 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  RECORDED_MOVES=''
+  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_API RECOVERY_ETCD RECOVERY_SWARM); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -817,8 +938,10 @@ set_option() {
       ;;
     *,*) # a list, which may also be given by repeating the flag
       pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -916,6 +1039,7 @@ assess_survey() {
 # Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
 require_quorum_lost() {
   local service_state stop_command fix
+  require_silent_former_addresses
   require_no_leader "${SERVERS[@]}"
 
   # With wrong ports in the inventory, a healthy cluster would be silent too.
@@ -929,6 +1053,9 @@ require_quorum_lost() {
     # Starting it may be all that the cluster needs.
     if [[ "${SOURCE}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
   fi
+
+  # The old members do not accept this one from its new address.
+  if is_certificate_outdated; then STATE_OF["${HOST}"]='moved'; fi
 
   fix=$(get_majority_advice)
   require_no_majority "${fix}"
@@ -1003,6 +1130,7 @@ require_valid_fenced_option() {
   local fenced="${OPTIONS[--fenced]:-}"
   local host
   for host in ${fenced//,/ }; do
+    if has_moved "${host}"; then continue; fi
     if [[ "${host}" == "${HOST}" ]] || ! is_listed "${host}" "${OTHER_SERVERS[*]} ${BACKUP_VOTERS}"; then
       die 64 "--fenced names ${host}, which is not one of the other servers" "choose from: ${OTHER_SERVERS[*]}"
     fi
@@ -1011,7 +1139,7 @@ require_valid_fenced_option() {
 
 # Silence proves nothing, so the operator confirms that each unreachable server is off.
 require_fencing() {
-  local unreachable host typed
+  local unreachable host machine typed
   local -a unconfirmed=()
   unreachable=$(get_servers_to_fence)
   for host in ${unreachable}; do
@@ -1025,7 +1153,8 @@ require_fencing() {
 
   warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
   for host in "${unconfirmed[@]}"; do
-    info "Is ${host} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
+    machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
     read -r typed || true
     if [[ "${typed}" != "${host}" ]]; then
       die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then add --fenced ${unreachable// /,}"
@@ -1040,11 +1169,16 @@ require_fencing() {
 }
 
 # Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.
+# A server that has just moved may have left a machine behind, whatever answers at its new address.
 get_servers_to_fence() {
   local host hold='none'
-  for host in $(get_other_servers_in unreachable); do
-    if has_marker id; then hold=$(probe_remote_hold "${host}"); fi
-    if [[ "${hold}" != 'held' ]]; then echo "${host}"; fi
+  for host in "${SERVERS[@]}"; do
+    if has_moved "${host}" && ! is_listed "${host}" "${RECORDED_MOVES}"; then
+      echo "${host}"
+    elif [[ "${host}" != "${HOST}" && "${STATE_OF["${host}"]}" == 'unreachable' ]]; then
+      if has_marker id; then hold=$(probe_remote_hold "${host}"); fi
+      if [[ "${hold}" != 'held' ]]; then echo "${host}"; fi
+    fi
   done | paste -sd ' '
 }
 
@@ -1062,6 +1196,53 @@ require_highest_revision() {
         "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
     fi
   done
+}
+
+# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+require_silent_former_addresses() {
+  local host former url listening
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
+    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
+      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+  fi
+}
+
+# Succeeds if a certificate is valid for a host name or an IP address.
+covers_address() {
+  local certificate="$1" address="$2"
+  local verdict check='-checkhost'
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
+  [[ "${verdict}" == *'does match'* ]]
+}
+
+is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
+
+# Only the operator's own PKI can sign the API's certificate. Which of the files that is does not matter.
+require_relocated_api_certificate() {
+  local paths="$1"
+  local path file outdated=''
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then continue; fi
+    file=$(locate_file "${path}")
+    if covers_address "${file}" "${ADDRESS}"; then return 0; fi
+    if covers_address "${file}" "${FORMER_ADDRESS_OF["${HOST}"]}"; then outdated="${path}"; fi
+  done <<<"${paths}"
+  if [[ -n "${outdated}" ]]; then
+    die 78 "the API certificate ${outdated} does not cover ${ADDRESS}" \
+      "install one that does as ${outdated}, then run this script again"
+  fi
 }
 
 # Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
@@ -1423,7 +1604,7 @@ load_backup() {
     CREDENTIALS_DIR="${directory}" ARCHIVE_DIR="${directory}"
   elif [[ ! -e generated.config.json ]]; then
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
-      "use a backup archive of ${HOST}${backup_host:+, or restore this one on a machine with the address of ${backup_host}}"
+      "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
   fi
 }
 
@@ -1516,6 +1697,7 @@ get_intact_database_revision() {
 # Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
 prepare_snapshot() {
   local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision=''
+  unset IS_SNAPSHOT_VERIFIED
   EXIT_HOOKS+=(remove_working_copies)
   remove_working_copies
   run mkdir -p -- "${RUN_DIR}"
@@ -1527,6 +1709,8 @@ prepare_snapshot() {
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"
     run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
+    # What comes out of an archive has just been hashed, so a restore in this script need not do it again.
+    if [[ -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
   require_highest_revision "${revision}"
@@ -2095,6 +2279,7 @@ require_valid_api_certificates() {
         "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
     fi
   done <<<"${paths}"
+  if has_moved "${HOST}"; then require_relocated_api_certificate "${paths}"; fi
 }
 
 # A bundle of several CAs stays usable when some of them have expired.
@@ -2314,6 +2499,45 @@ scale_down_hosts() {
   if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
 }
 
+apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
+
+# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
+set_service_address() {
+  local host="$1" service="$2"
+  local settings setting
+  local -a changes=()
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
+    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
+      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+        | from_entries) as $old
+      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+      | .PGEDGE_PEER_ADDRESSES //= [$address]
+      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
+  if [[ -z "${settings}" ]]; then return 0; fi
+  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
+  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
+  run docker_retry service update --detach "${changes[@]}" "${service}"
+}
+
+# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
+has_stale_swarm_address() {
+  local address docker_root
+  is_relocating || return 1
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir)
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || return 1
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! has_address "${address}"
+} 2>/dev/null
+
+leave_swarm() {
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
+  run docker_retry swarm leave --force
+}
+
 # Prints the node ID in a service's constraints, or nothing.
 get_pinned_node() {
   local service="$1"
@@ -2396,7 +2620,7 @@ probe_service_existence() {
   fi
 }
 
-# Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive or create.
+# Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive, create or replace.
 assess_swarm() {
   local node_state
   load_docker_info
@@ -2404,6 +2628,10 @@ assess_swarm() {
   if [[ "${node_state}" == 'inactive' ]]; then
     SWARM_ACTION='create'
     require_stack_source 'this machine is not in a Swarm'
+    return
+  elif has_stale_swarm_address; then
+    SWARM_ACTION='replace'
+    require_stack_source 'a Swarm cannot follow this machine to its new address'
     return
   fi
   require_swarm_manager
@@ -3023,6 +3251,7 @@ create_swarm() {
   # Change: write ${STACK_FILE} (from the backup)
   if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
   set_marker deploying
+  load_docker_info # this machine may have just left a Swarm
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
     address=$(get_advertise_address)
@@ -3183,6 +3412,7 @@ main() {
   require_commands flock
   enter_data_dir
   use_bundled_tools
+  load_new_addresses .
   preflight
 
   if is_dry_run; then
@@ -3192,6 +3422,7 @@ main() {
     exit 3
   fi
   start_log "$*"
+  record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
   info "Done. Next: ${NEXT}"

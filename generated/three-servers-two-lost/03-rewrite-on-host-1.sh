@@ -9,31 +9,38 @@
 #
 # Options:
 #   --apply   make the changes
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_etcd:
-#     120   etcd --data-dir etcd ... --force-new-cluster ...  (temporary, with clients on loopback)
-#     157   etcdctl defrag  [rarely, if etcd had reached its quota]
-#     159   etcdctl alarm disarm  [rarely, if etcd had reached its quota]
-#     125   etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)
+#     138   etcd --data-dir etcd ... --force-new-cluster ...  (temporary, with clients on loopback)
+#     175   etcdctl defrag  [rarely, if etcd had reached its quota]
+#     177   etcdctl alarm disarm  [rarely, if etcd had reached its quota]
+#     143   etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)
 #   hold_promotions:  [if a database node has replicas]
-#    1184   etcdctl put plan-recovery/holds/<node> ...
-#    1186   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
-#    1189   etcdctl del --prefix /patroni/<node>/members/
-#    1191   etcdctl del /patroni/<node>/failover
-#    1211   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1213   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1414   etcdctl put plan-recovery/holds/<node> ...
+#    1416   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
+#    1419   etcdctl del --prefix /patroni/<node>/members/
+#    1421   etcdctl del /patroni/<node>/failover
+#    1441   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1443   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#   reissue_server_certificate:  [rarely, if this host has moved]
+#    1120   write certificates/etcd-server.crt...  (signed for the new address; the original is kept)
+#   repoint_instances:  [rarely, if this host has moved]
+#    1138   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
+#    1520   docker stop <container>  (of that instance, if it is running)
 #   invalidate_auth_tokens:
-#     135   etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)
+#     153   etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)
 #   stop_restored_etcd:
-#     413   {chown,chmod,chcon} ... etcd
+#     444   {chown,chmod,chcon} ... etcd
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -46,7 +53,7 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
 fi
 
 readonly HOST='host-1'
-readonly ADDRESS='192.168.104.1'
+declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-1'
@@ -54,9 +61,10 @@ readonly -a OTHER_SERVERS=('host-2' 'host-3')
 readonly PREPARE_SCRIPT='01-prepare-on-host-1.sh'
 readonly PREVIOUS_SCRIPT='02-restore-on-host-1.sh'
 readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
-readonly NEXT='04-start-on-host-1.sh, here on host-1'
+declare NEXT='04-start-on-host-1.sh, here on host-1'
 readonly PLAN='acme-host-1-06c4b23ddce6'
-readonly RECOVERY_ETCD='https://192.168.104.1:2379'
+readonly RECOVERY_HOST='host-1'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
 readonly OWNER='reference'
@@ -67,18 +75,18 @@ readonly DEADLINE_FRESH='90'
 readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
-readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
-readonly -A API_URL_OF=(
+declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
   ['host-3']='http://192.168.104.3:3000'
 )
-readonly -A CLIENT_URL_OF=(
+declare -A CLIENT_URL_OF=(
   ['host-1']='https://192.168.104.1:2379'
   ['host-2']='https://192.168.104.2:2379'
   ['host-3']='https://192.168.104.3:2379'
 )
-readonly -A PEER_URL_OF=(
+declare -A PEER_URL_OF=(
   ['host-1']='https://192.168.104.1:2380'
   ['host-2']='https://192.168.104.2:2380'
   ['host-3']='https://192.168.104.3:2380'
@@ -90,7 +98,13 @@ readonly -A SERVICE_OF=(
 )
 readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE=''
-readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='')
+readonly -A OPTION_SYNTAX=(
+  ['--apply']=''
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
+  ['--incident']='N'
+  ['--verbose']=''
+)
 
 # ---- main: the preflight checks, then the steps.
 
@@ -109,6 +123,10 @@ apply() {
   step "3.2 Start a temporary etcd, and verify that ${HOST} is the only voting member" start_restored_etcd
   # When: a database node has replicas
   step '3.2 Hold the promotion of database replicas until their data has been compared' hold_promotions
+  # Rarely: this host has moved
+  if is_certificate_outdated; then step "3.2 Sign a certificate for ${ADDRESS}" reissue_server_certificate; fi
+  # Rarely: this host has moved
+  if must_repoint_instances; then step '3.2 Give the database instances here the new addresses' repoint_instances; fi
   if has_marker old-logins; then
     step '3.2 Give running databases 12 s to log in again' invalidate_auth_tokens
   fi
@@ -192,6 +210,7 @@ show_changes() {
   local listing change
   listing=$(get_listed_changes "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
@@ -392,6 +411,18 @@ write_file() {
   sync -- "${path%/*}"
 }
 
+# Like write_file, for a file that exists. Its owner and mode stay, and its old contents are kept as PATH.old.
+rewrite_file() {
+  local path="$1"
+  cat >"${SCRATCH}/rewritten"
+  run cp -a --backup=numbered -- "${path}" "${path}.old"
+  run cp -a -- "${path}" "${path}.new"
+  run cp -- "${SCRATCH}/rewritten" "${path}.new"
+  run sync -- "${path}.old" "${path}.new"
+  run mv -T -- "${path}.new" "${path}"
+  run sync -f -- "${path}"
+}
+
 # Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
 get_data_digest() {
   local directory="$1"
@@ -456,6 +487,14 @@ get_key_root() {
     key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
 # Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
@@ -548,13 +587,9 @@ require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then
-    if ! has_address "${OPTIONS[--address]}"; then
-      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
-    fi
-  elif ! has_address "${ADDRESS}"; then
+  if ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
   fi
   require_machine_id
 }
@@ -618,8 +653,10 @@ get_revision_from_peer() {
 #   unknown                   a port is open, but there is no usable answer
 probe_server() {
   local host="$1"
-  local address api_url client_url peer_url listening
-  for address in ${ADDRESSES_OF["${host}"]}; do
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
@@ -691,6 +728,17 @@ get_ip_addresses() {
   fi
 }
 
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_family() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
 has_address() {
   local address="$1"
   local ip_address route
@@ -732,6 +780,105 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  RECORDED_MOVES=''
+  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_API RECOVERY_ETCD RECOVERY_SWARM); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -762,8 +909,10 @@ set_option() {
       ;;
     *,*) # a list, which may also be given by repeating the flag
       pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -856,6 +1005,7 @@ assess_survey() {
 # Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
 require_no_other_cluster() {
   local revision
+  require_silent_former_addresses
   require_no_leader "${OTHER_SERVERS[@]}"
   require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
   if ! has_marker started; then
@@ -919,6 +1069,82 @@ require_highest_revision() {
   done
 }
 
+# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+require_silent_former_addresses() {
+  local host former url listening
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
+    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
+      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+  fi
+}
+
+# Succeeds if a certificate is valid for a host name or an IP address.
+covers_address() {
+  local certificate="$1" address="$2"
+  local verdict check='-checkhost'
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
+  [[ "${verdict}" == *'does match'* ]]
+}
+
+is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
+
+# Signs this host's key again, for the names that it had and its new address. Other servers get a new certificate when
+# they rejoin. The CA's key passes from etcd to openssl through a pipe.
+reissue_server_certificate() {
+  local names certificate="${SCRATCH}/etcd-server.crt" serial
+  names=$(openssl x509 -noout -ext subjectAltName -in certificates/etcd-server.crt \
+    | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
+  printf '%s\n' 'keyUsage=critical,digitalSignature,keyEncipherment' 'extendedKeyUsage=serverAuth,clientAuth' \
+    "subjectAltName=${names},IP:${ADDRESS}" >"${SCRATCH}/extensions"
+  openssl x509 -x509toreq -in certificates/etcd-server.crt -signkey certificates/etcd-server.key \
+    -out "${SCRATCH}/request" &>/dev/null
+  serial=$(openssl rand -hex 15)
+  if ! get_stored_value /root_ca | jq -r '.key_pem | @base64d' \
+    | openssl x509 -req -in "${SCRATCH}/request" -extfile "${SCRATCH}/extensions" -sha256 -days 7300 \
+      -set_serial "0x${serial}" -CA certificates/ca.crt -CAkey /dev/stdin \
+      -out "${certificate}" 2>"${SCRATCH}/error"; then
+    die 75 "could not sign a certificate with the CA in the restored etcd: $(<"${SCRATCH}/error")" 'run this script again'
+  fi
+  # Change: write certificates/etcd-server.crt... (signed for the new address; the original is kept)
+  rewrite_file certificates/etcd-server.crt <"${certificate}"
+}
+
+# Patroni cannot find etcd if the recovery host has moved, nor its own node if this host has.
+must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
+
+# The Control Plane corrects patroni.yaml only in an update, which needs a primary, which needs etcd. Patroni reads the
+# etcd members only when it starts.
+repoint_instances() {
+  local files file instance corrected
+  files=$(list_patroni_configs)
+  while IFS= read -r file; do
+    if [[ ! -f "${file}" ]]; then continue; fi
+    instance="${file%/configs/*}" instance="${instance##*/}"
+    corrected=$(replace_former_addresses . <"${file}")
+    if [[ "${corrected}" != "$(<"${file}")" ]]; then
+      run touch -- "plan-recovery/repointing.${instance}"
+      # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
+      rewrite_file "${file}" <<<"${corrected}"
+    fi
+    if [[ -e "plan-recovery/repointing.${instance}" ]]; then
+      restart_running_instance "${instance}" </dev/null
+      run rm -- "plan-recovery/repointing.${instance}"
+    fi
+  done <<<"${files}"
+}
+
 # Markers are entries of RUN_DIR that record how far a recovery has come on this host:
 #   id           it has begun; holds RECOVERY_ID
 #   started      the restored cluster may have accepted writes
@@ -965,6 +1191,13 @@ with_timeout() {
   wait "$!" || status=$?
   if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
   return "${status}"
+}
+
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
@@ -1079,19 +1312,16 @@ require_base_tools() {
   fi
 }
 
-# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
-read_etcd() {
-  local output
-  output=$("$@" 2>/dev/null) || output=$("$@") \
-    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
-  printf '%s\n' "${output}"
-}
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'; }
 
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(read_etcd get_key_root) || return
-  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable
+  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -1099,7 +1329,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }
@@ -1217,8 +1447,8 @@ quarantine_instance() {
 get_etcd_roles() {
   local user="$1"
   local users
-  users=$(read_etcd etcdctl_timed user list) || return
-  if is_listed "${user}" "${users}"; then read_etcd etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+  users=$(read_etcd user list) || return
+  if is_listed "${user}" "${users}"; then read_etcd user get -w json "${user}" | jq -r '.roles[]?'; fi
 }
 
 # A survivor that was cut off before the other servers failed looks current, but one of its replicas may have taken over.
@@ -1230,6 +1460,8 @@ quarantine_lost_replicas() {
     '.instances[] | select(IN(.host; $hosts / "," | .[])) | {id, created_at}' <<<"${node}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
 }
+
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -1278,6 +1510,15 @@ probe_replicas() {
 
 probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+}
+
+# Swarm starts another container in its place.
+restart_running_instance() {
+  local instance="$1"
+  local containers id
+  containers=$(docker_retry ps --quiet --filter "label=pgedge.instance.id=${instance}")
+  # Change: docker stop <container> (of that instance, if it is running)
+  for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
 }
 
 # Prints the state of the node that a service runs on: ready, down or unknown.
@@ -1482,6 +1723,7 @@ main() {
   require_commands flock
   enter_data_dir
   use_bundled_tools
+  load_new_addresses .
   preflight
 
   if is_dry_run; then
@@ -1491,6 +1733,7 @@ main() {
     exit 3
   fi
   start_log "$*"
+  record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
   info "Done. Next: ${NEXT}"

@@ -9,55 +9,63 @@
 # Options:
 #   --apply   make the changes
 #   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#    2208 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm]
-#    2210   POST http://docker/swarm/join  (on Docker's socket)
+#    2403   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    2474 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    2385   POST http://docker/swarm/join  (on Docker's socket)
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
-#    2260   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    2263 ! docker node demote <old node>
-#    2265 ! docker node rm --force <old node>
+#    2506   docker service update ... --constraint-add node.id==<node> control-plane_host-2
+#    2509 ! docker node demote <old node>
+#    2511 ! docker node rm --force <old node>
 #   leave_old_cluster:
-#    2395   docker kill <container>  (of control-plane_host-2)
-#     487   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
-#     240   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
-#     556   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
+#    2641   docker kill <container>  (of control-plane_host-2)
+#     520   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
+#     260   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
+#     587   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
+#   apply_new_address:  [rarely, if this host has moved]
+#    2455   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
+#   repoint_instances:  [rarely, if this host or the recovery host has moved]
+#    1091   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
+#    2483   docker stop <container>  (of that instance, if it is running)
 #   start_member:
-#    2409   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
+#    2655   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
-#    1966   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    1917   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2137   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2088   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
-#    1240   etcdctl put plan-recovery/repairs/<instance> ...
+#    1412   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
-#    1406   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1408   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1411   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1413   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2096   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2122   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1782   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1784   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1726   etcdctl user grant-role instance-<instance> ...
-#    1728   etcdctl del plan-recovery/quarantine/<instance>
-#    1874   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1876   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1587   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1443   etcdctl del plan-recovery/holds/<node>
-#    1668   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1670   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2109   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1668   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1670   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1430 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    1575   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1577   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1580   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1582   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2267   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2293   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1953   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1955   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1897   etcdctl user grant-role instance-<instance> ...
+#    1899   etcdctl del plan-recovery/quarantine/<instance>
+#    2045   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2047   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1756   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1612   etcdctl del plan-recovery/holds/<node>
+#    1837   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1839   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2280   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1837   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1839   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1599 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -70,21 +78,21 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
 fi
 
 readonly HOST='host-2'
-readonly ADDRESS='192.168.104.2'
+declare ADDRESS='192.168.104.2'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-2'
-readonly API_URL='http://192.168.104.2:3000'
-readonly CLIENT_URL='https://192.168.104.2:2379'
-readonly PEER_URL='https://192.168.104.2:2380'
+declare API_URL='http://192.168.104.2:3000'
+declare CLIENT_URL='https://192.168.104.2:2379'
+declare PEER_URL='https://192.168.104.2:2380'
 readonly UNDO_SCRIPT='undo/undo-on-host-2.sh'
-readonly NEXT='06-reattach-on-host-3.sh, on host-3 (192.168.104.3)'
+declare NEXT='06-reattach-on-host-3.sh, on host-3 (192.168.104.3)'
 readonly REJOIN_ADVICE='run on host-1: bash recover.sh --gone host-2; then on host-2: bash recover.sh'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
-readonly RECOVERY_API='http://192.168.104.1:3000'
-readonly RECOVERY_ETCD='https://192.168.104.1:2379'
-readonly RECOVERY_SWARM='192.168.104.1:2377'
+declare RECOVERY_API='http://192.168.104.1:3000'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
+declare RECOVERY_SWARM='192.168.104.1:2377'
 readonly DOCKER_SOCKET='/var/run/docker.sock'
 readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
@@ -96,25 +104,32 @@ readonly -a API_TLS=()
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly GONE_HOSTS=''
 readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
-readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
-readonly -A API_URL_OF=(
+declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
   ['host-3']='http://192.168.104.3:3000'
 )
-readonly -A CLIENT_URL_OF=(
+declare -A CLIENT_URL_OF=(
   ['host-1']='https://192.168.104.1:2379'
   ['host-2']='https://192.168.104.2:2379'
   ['host-3']='https://192.168.104.3:2379'
 )
-readonly -A PEER_URL_OF=(
+declare -A PEER_URL_OF=(
   ['host-1']='https://192.168.104.1:2380'
   ['host-2']='https://192.168.104.2:2380'
   ['host-3']='https://192.168.104.3:2380'
 )
 readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE=''
-readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='' ['--swarm-token-file']='FILE')
+readonly -A OPTION_SYNTAX=(
+  ['--apply']=''
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
+  ['--incident']='N'
+  ['--verbose']=''
+  ['--swarm-token-file']='FILE'
+)
 
 # ---- main: the preflight checks, then the steps.
 
@@ -126,6 +141,7 @@ preflight() {
   require_restored_cluster
   require_no_partial_rollback
   load_host_entries
+  require_free_address
   wait_for "${DEADLINE_ETCD}" 'the member list' 'voter|learner|absent' probe_membership "${HOST}"
   MEMBERSHIP="${LAST_STATE}"
   if [[ "${MEMBERSHIP}" == 'voter' ]]; then
@@ -153,6 +169,10 @@ apply() {
   if [[ "${MEMBERSHIP}" != 'voter' ]]; then
     step "6.1a, 6.1b Stop ${SERVICE}, and move its etcd/ to ${DATA_DIR}/${RUN_DIR}/before" leave_old_cluster
   fi
+  # Rarely: this host has moved
+  if is_relocating; then step "6.1c Give ${SERVICE} the address ${ADDRESS}" apply_new_address; fi
+  # Rarely: this host or the recovery host has moved
+  if must_repoint_instances; then step '6.1c Give the database instances here the new addresses' repoint_instances; fi
   step "6.1c Start ${SERVICE}, which joins through ${RECOVERY_ETCD}" start_member
   step "6.1f Verify that ${HOST} is a healthy voting member" verify_rejoined_server
   # Rarely: this machine is a new Swarm node
@@ -288,6 +308,7 @@ load_host_entries() {
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  learn_new_addresses
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
@@ -315,7 +336,7 @@ wait_for_healthy_hosts() {
 # must also answer itself, or have reported since the given Unix time.
 probe_hosts() {
   local since="$1"
-  local statuses host state updated_at reported api_url api_state
+  local statuses host state updated_at reported api_state
   statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
   for host in "${@:2}"; do
     read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
@@ -324,8 +345,7 @@ probe_hosts() {
       return
     fi
     if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
-    api_url=$(get_current_url "${host}" "${API_URL_OF["${host}"]:-}")
-    api_state=$(probe_api "${api_url}" 2)
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
     if [[ "${api_state}" != 'serving' ]]; then
       echo "${host} has not reported since ${updated_at}"
       return
@@ -363,6 +383,7 @@ show_changes() {
   local listing change
   listing=$(get_listed_changes "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
@@ -473,6 +494,18 @@ write_file() {
   sync -- "${path%/*}"
 }
 
+# Like write_file, for a file that exists. Its owner and mode stay, and its old contents are kept as PATH.old.
+rewrite_file() {
+  local path="$1"
+  cat >"${SCRATCH}/rewritten"
+  run cp -a --backup=numbered -- "${path}" "${path}.old"
+  run cp -a -- "${path}" "${path}.new"
+  run cp -- "${SCRATCH}/rewritten" "${path}.new"
+  run sync -- "${path}.old" "${path}.new"
+  run mv -T -- "${path}.new" "${path}"
+  run sync -f -- "${path}"
+}
+
 # Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
 set_aside() {
   local name target attempt
@@ -529,9 +562,7 @@ get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 # Prints the lines of get_members that belong to a server.
 get_members_of() {
   local host="$1"
-  local url
-  url=$(get_current_url "${host}" "${PEER_URL_OF["${host}"]}")
-  get_members | awk -v name="${host}" -v url="${url}" \
+  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
@@ -597,7 +628,6 @@ has_joined() {
   local state api_state
   state=$(get_host_field "${host}" .status.state)
   if [[ "${state}" != 'healthy' ]]; then return 1; fi
-  api_url=$(get_current_url "${host}" "${api_url}")
   api_state=$(probe_api "${api_url}")
   [[ "${api_state}" == 'serving' ]]
 }
@@ -637,13 +667,9 @@ require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then
-    if ! has_address "${OPTIONS[--address]}"; then
-      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
-    fi
-  elif ! has_address "${ADDRESS}"; then
+  if ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
   fi
   require_machine_id
 }
@@ -707,8 +733,10 @@ get_revision_from_peer() {
 #   unknown                   a port is open, but there is no usable answer
 probe_server() {
   local host="$1"
-  local address api_url client_url peer_url listening
-  for address in ${ADDRESSES_OF["${host}"]}; do
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
@@ -782,6 +810,17 @@ get_ip_addresses() {
   fi
 }
 
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_family() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
 has_address() {
   local address="$1"
   local ip_address route
@@ -823,36 +862,125 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
-is_ip_address() {
-  local address="$1"
-  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
-  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
-}
-
-# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
-get_new_address() {
-  local host="$1"
-  local former="${ADDRESSES_OF["${host}"]:-}" current address
-  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
-    echo "${OPTIONS[--address]}"
-    return
-  fi
-  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
-    return 0
-  fi
-  current=$(get_host_field "${host}" '.peer_addresses[]?')
-  for address in ${current}; do
-    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
   done
-  echo "${current%%$'\n'*}"
+  RECORDED_MOVES=''
+  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
 }
 
-# Prints one of a host's URLs from the inventory, at the address that the host has now.
-get_current_url() {
-  local host="$1" url="$2"
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_API RECOVERY_ETCD RECOVERY_SWARM); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
   local address
-  address=$(get_new_address "${host}")
-  if [[ -n "${address}" ]]; then get_url_at "${url}" "${address}"; else echo "${url}"; fi
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -885,8 +1013,10 @@ set_option() {
       ;;
     *,*) # a list, which may also be given by repeating the flag
       pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -931,6 +1061,41 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
+}
+
+# Another host may have moved to this address, or have been added at it.
+require_free_address() {
+  local owner
+  if ! has_moved "${HOST}"; then return 0; fi
+  owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
+    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
+  if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
+    die 78 "${ADDRESS} is the address of ${owner}" "give ${HOST} an address of its own"
+  fi
+}
+
+# Patroni cannot find etcd if the recovery host has moved, nor its own node if this host has.
+must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
+
+# The Control Plane corrects patroni.yaml only in an update, which needs a primary, which needs etcd. Patroni reads the
+# etcd members only when it starts.
+repoint_instances() {
+  local files file instance corrected
+  files=$(list_patroni_configs)
+  while IFS= read -r file; do
+    if [[ ! -f "${file}" ]]; then continue; fi
+    instance="${file%/configs/*}" instance="${instance##*/}"
+    corrected=$(replace_former_addresses . <"${file}")
+    if [[ "${corrected}" != "$(<"${file}")" ]]; then
+      run touch -- "plan-recovery/repointing.${instance}"
+      # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
+      rewrite_file "${file}" <<<"${corrected}"
+    fi
+    if [[ -e "plan-recovery/repointing.${instance}" ]]; then
+      restart_running_instance "${instance}" </dev/null
+      run rm -- "plan-recovery/repointing.${instance}"
+    fi
+  done <<<"${files}"
 }
 
 # Markers are entries of RUN_DIR that record how far a recovery has come on this host:
@@ -1047,6 +1212,13 @@ with_timeout() {
   wait "$!" || status=$?
   if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
   return "${status}"
+}
+
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
@@ -1275,19 +1447,16 @@ Verification will show the remedy"
   fi
 }
 
-# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
-read_etcd() {
-  local output
-  output=$("$@" 2>/dev/null) || output=$("$@") \
-    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
-  printf '%s\n' "${output}"
-}
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'; }
 
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(read_etcd get_key_root) || return
-  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable
+  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -1295,7 +1464,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }
@@ -1461,7 +1630,7 @@ get_held_node() {
   local scope="$1"
   local name record
   name=$(get_hold_name)
-  record=$(read_etcd etcdctl_timed get --print-value-only "plan-recovery/holds/${scope}") || return
+  record=$(read_etcd get --print-value-only "plan-recovery/holds/${scope}") || return
   get_replicated_nodes | jq -c --arg scope "${scope}" --arg name "${name}" --argjson record "${record:-null}" \
     'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
 }
@@ -1582,7 +1751,7 @@ settle_hold() {
   outcome=$(jq -r .outcome <<<"${verdict}")
   if [[ "${outcome}" == 'released' ]]; then
     name=$(get_hold_name)
-    leader=$(read_etcd etcdctl_timed get --print-value-only "/patroni/${scope}/leader")
+    leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
     # Rarely: a held node has been removed from its database
     # Change: etcdctl del /patroni/<node>/leader
     if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
@@ -1674,8 +1843,8 @@ quarantine_instance() {
 get_etcd_roles() {
   local user="$1"
   local users
-  users=$(read_etcd etcdctl_timed user list) || return
-  if is_listed "${user}" "${users}"; then read_etcd etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+  users=$(read_etcd user list) || return
+  if is_listed "${user}" "${users}"; then read_etcd user get -w json "${user}" | jq -r '.roles[]?'; fi
 }
 
 # A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.
@@ -1716,8 +1885,10 @@ readmit_instances() {
     id=$(jq -r .id <<<"${instance}")
     database=$(jq -r .database <<<"${instance}")
     directory=$(get_instance_directory "${database}" "${id}") || die_unreadable "${database}"
-    if [[ ! -d "${directory}" ]]; then
-      warn "${id} stays out of ${database}, because ${directory} is missing. Mount it, then run bash recover.sh again"
+    # An empty mount point must not pass for an instance without data.
+    if [[ ! -d "${directory}/pgdata" ]] && ! compgen -G "${directory}/pgdata.set-aside-*" >/dev/null; then
+      warn "${id} stays out of ${database}, because ${directory}/pgdata is missing. Mount its disk or, if that is lost \
+for good, create the empty directory. Then run bash recover.sh again"
       continue
     fi
     verdict=$(probe_own_commits "${instance}" "${directory}")
@@ -2153,6 +2324,8 @@ probe_swarm_membership() {
   known_managers=$(get_docker_info '.Swarm.RemoteManagers[]?.NodeID')
   if [[ "${node_state}" == 'inactive' ]]; then
     echo none
+  elif has_stale_swarm_address; then
+    echo foreign
   elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
     get_docker_info '"member \(.Swarm.NodeID)"'
   elif has_foreign_swarm_certificate; then
@@ -2199,14 +2372,16 @@ require_swarm_token() {
 join_swarm() {
   local address='' # Docker then advertises the address from which it reaches the manager
   if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then
-    address="${OPTIONS[--address]:-$(get_advertise_address)}"
+    address=$(get_advertise_address)
   fi
   jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
     '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
     <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
-  # Rarely: this machine is in another Swarm
-  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
-  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker_retry swarm leave --force; fi
+  # Rarely: this machine is in another Swarm, or has moved
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
+    resign_as_manager
+    leave_swarm
+  fi
   # Change: POST http://docker/swarm/join (on Docker's socket)
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
@@ -2216,6 +2391,25 @@ join_swarm() {
   fi
 }
 
+# A machine that has moved may have become a manager next to the recovery host again, and its quorum would miss it.
+resign_as_manager() {
+  local node state
+  is_relocating || return 0
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  state=$(probe_manager_role)
+  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node); fi
+  if [[ "${state}" != 'ready' ]]; then return 0; fi
+  # Change: docker node demote <this node>
+  run docker_retry node demote "${node}"
+  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' other probe_manager_role
+}
+
+probe_manager_role() {
+  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end' \
+    || echo unknown
+} 2>/dev/null
+
 # Succeeds if this machine is, or is about to become, another Swarm node than the cluster has on record.
 is_new_node() {
   local recorded
@@ -2223,9 +2417,13 @@ is_new_node() {
   [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
 }
 
+wait_to_become_manager() {
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
+}
+
 pin_service_here() {
   local node
-  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
+  wait_to_become_manager
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
   pin_service "${SERVICE}" "${node}"
@@ -2237,6 +2435,54 @@ probe_recovery_node() {
   node=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
   docker_once node inspect "${node}" | jq -ner 'input[0].Status.State | strings' || echo unknown
 } 2>/dev/null
+
+apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
+
+# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
+set_service_address() {
+  local host="$1" service="$2"
+  local settings setting
+  local -a changes=()
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
+    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
+      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+        | from_entries) as $old
+      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+      | .PGEDGE_PEER_ADDRESSES //= [$address]
+      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
+  if [[ -z "${settings}" ]]; then return 0; fi
+  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
+  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
+  run docker_retry service update --detach "${changes[@]}" "${service}"
+}
+
+# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
+has_stale_swarm_address() {
+  local address docker_root
+  is_relocating || return 1
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir)
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || return 1
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! has_address "${address}"
+} 2>/dev/null
+
+leave_swarm() {
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
+  run docker_retry swarm leave --force
+}
+
+# Swarm starts another container in its place.
+restart_running_instance() {
+  local instance="$1"
+  local containers id
+  containers=$(docker_retry ps --quiet --filter "label=pgedge.instance.id=${instance}")
+  # Change: docker stop <container> (of that instance, if it is running)
+  for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
+}
 
 # Prints the node ID in a service's constraints, or nothing.
 get_pinned_node() {
@@ -2554,6 +2800,7 @@ main() {
   require_commands flock
   enter_data_dir
   use_bundled_tools
+  load_new_addresses .
   preflight
 
   if is_dry_run; then
@@ -2563,6 +2810,7 @@ main() {
     exit 3
   fi
   start_log "$*"
+  record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
   info "Done. Next: ${NEXT}"

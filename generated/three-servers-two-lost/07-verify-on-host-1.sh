@@ -10,28 +10,30 @@
 # Options:
 #   --apply   make the changes
 #   --skip-verification DB,DB   list these databases as NOT VERIFIED, without asking their instances
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1767   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1769   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1858   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1860   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   restart_hosts:
-#    2056   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
+#    2147   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
 #   close_recovery:
-#    2107   docker node update --label-rm plan.recovery <node>
-#    1859   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
-#    1810   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
+#    2198   docker node update --label-rm plan.recovery <node>
+#    1950   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
+#    1901   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
 #   verify_databases:
-#    1767   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1769   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1618   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    1858   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1860   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1709   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -44,16 +46,16 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
 fi
 
 readonly HOST='host-1'
-readonly ADDRESS='192.168.104.1'
+declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly -a OTHER_SERVERS=('host-2' 'host-3')
-readonly NEXT='take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data'
+declare NEXT='take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data'
 readonly REJOIN_ADVICE='restore the credentials of host-1 from a backup archive'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
-readonly RECOVERY_API='http://192.168.104.1:3000'
-readonly RECOVERY_ETCD='https://192.168.104.1:2379'
+declare RECOVERY_API='http://192.168.104.1:3000'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly STACK='control-plane'
 readonly STACK_FILE=''
 readonly DEADLINE_SWARM='120'
@@ -64,18 +66,18 @@ readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly -a CLIENTS=()
-readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
-readonly -A API_URL_OF=(
+declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
   ['host-3']='http://192.168.104.3:3000'
 )
-readonly -A CLIENT_URL_OF=(
+declare -A CLIENT_URL_OF=(
   ['host-1']='https://192.168.104.1:2379'
   ['host-2']='https://192.168.104.2:2379'
   ['host-3']='https://192.168.104.3:2379'
 )
-readonly -A PEER_URL_OF=(
+declare -A PEER_URL_OF=(
   ['host-1']='https://192.168.104.1:2380'
   ['host-2']='https://192.168.104.2:2380'
   ['host-3']='https://192.168.104.3:2380'
@@ -87,7 +89,14 @@ readonly -A SERVICE_OF=(
 )
 readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE=''
-readonly -A OPTION_SYNTAX=(['--apply']='' ['--incident']='N' ['--verbose']='' ['--skip-verification']='DB,DB')
+readonly -A OPTION_SYNTAX=(
+  ['--apply']=''
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
+  ['--incident']='N'
+  ['--verbose']=''
+  ['--skip-verification']='DB,DB'
+)
 
 # ---- main: the preflight checks, then the steps.
 
@@ -98,7 +107,7 @@ preflight() {
   load_host_entries
   load_voters
   require_no_old_cluster
-  require_no_cluster_at_former_addresses
+  require_silent_former_addresses
   require_hosts_back
   require_healthy_voters
   require_swarm_leader
@@ -122,7 +131,7 @@ apply() {
   step '8.2, 8.4 Verify every host and every etcd member' verify_cluster
   # Before the databases, so that a broken one never leaves the recovery open.
   step '8.4 Close the recovery' close_recovery
-  # Rarely: the stack file pins replaced nodes
+  # Rarely: the stack file has replaced nodes or former addresses
   if is_corrected_stack_pending; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
   if is_corrected_inventory_pending; then
     step '8.4 Write the inventory with the new addresses' write_corrected_inventory
@@ -187,7 +196,7 @@ close_recovery() {
 
 report_cluster() {
   report_fault_tolerance
-  report_moved_servers
+  report_moves
   report_stack_file
 }
 
@@ -227,18 +236,13 @@ load_host_entries() {
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  learn_new_addresses
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
 is_registered() {
   local host="$1"
   is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# Prints a field of a host entry, given as a jq path, or nothing.
-get_host_field() {
-  local host="$1" path="$2"
-  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
 }
 
 wait_for_healthy_hosts() {
@@ -254,7 +258,7 @@ wait_for_healthy_hosts() {
 # must also answer itself, or have reported since the given Unix time.
 probe_hosts() {
   local since="$1"
-  local statuses host state updated_at reported api_url api_state
+  local statuses host state updated_at reported api_state
   statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
   for host in "${@:2}"; do
     read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
@@ -263,8 +267,7 @@ probe_hosts() {
       return
     fi
     if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
-    api_url=$(get_current_url "${host}" "${API_URL_OF["${host}"]:-}")
-    api_state=$(probe_api "${api_url}" 2)
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
     if [[ "${api_state}" != 'serving' ]]; then
       echo "${host} has not reported since ${updated_at}"
       return
@@ -279,6 +282,7 @@ show_changes() {
   local listing change
   listing=$(get_listed_changes "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
@@ -397,7 +401,7 @@ probe_etcd_health() {
 get_client_url() {
   local host="$1"
   if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
-    get_current_url "${host}" "${CLIENT_URL_OF["${host}"]}"
+    echo "${CLIENT_URL_OF["${host}"]}"
   else
     etcdctl_timed member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
   fi
@@ -460,13 +464,9 @@ require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then
-    if ! has_address "${OPTIONS[--address]}"; then
-      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
-    fi
-  elif ! has_address "${ADDRESS}"; then
+  if ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
   fi
   require_machine_id
 }
@@ -530,8 +530,10 @@ get_revision_from_peer() {
 #   unknown                   a port is open, but there is no usable answer
 probe_server() {
   local host="$1"
-  local address api_url client_url peer_url listening
-  for address in ${ADDRESSES_OF["${host}"]}; do
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
@@ -614,6 +616,17 @@ get_ip_addresses() {
   fi
 }
 
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_family() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
 has_address() {
   local address="$1"
   local ip_address route
@@ -655,105 +668,125 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
-is_ip_address() {
-  local address="$1"
-  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
-  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
-}
-
-# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
-get_new_address() {
-  local host="$1"
-  local former="${ADDRESSES_OF["${host}"]:-}" current address
-  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
-    echo "${OPTIONS[--address]}"
-    return
-  fi
-  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
-    return 0
-  fi
-  current=$(get_host_field "${host}" '.peer_addresses[]?')
-  for address in ${current}; do
-    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
   done
-  echo "${current%%$'\n'*}"
-}
-
-# Prints one of a host's URLs from the inventory, at the address that the host has now.
-get_current_url() {
-  local host="$1" url="$2"
-  local address
-  address=$(get_new_address "${host}")
-  if [[ -n "${address}" ]]; then get_url_at "${url}" "${address}"; else echo "${url}"; fi
-}
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each server that has moved.
-list_moved_servers() {
-  local host address
-  for host in "${SERVERS[@]}"; do
-    address=$(get_new_address "${host}")
-    if [[ -n "${address}" ]]; then echo "${host} ${ADDRESSES_OF["${host}"]%% *} ${address}"; fi
+  RECORDED_MOVES=''
+  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
   done
 }
 
-# A moved server is a member again, so nothing else would notice its old machine in the old cluster.
-require_no_cluster_at_former_addresses() {
-  local moved host former has_leader
-  moved=$(list_moved_servers)
-  if [[ -z "${moved}" ]]; then return 0; fi
-  while read -r host former _; do
-    has_leader=$(probe_leader "${CLIENT_URL_OF["${host}"]}" </dev/null)
-    if [[ "${has_leader}" == 'yes' ]]; then
-      die 78 "split brain: the old cluster is running at ${former}, the former address of ${host}" \
-        'power that machine off, then run this script again'
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
     fi
-  done <<<"${moved}"
+  done
 }
 
-# Copies standard input, with the new address of each moved server on the lines that match a pattern.
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_API RECOVERY_ETCD RECOVERY_SWARM); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
 replace_former_addresses() {
   local line_pattern="$1"
-  local moved former address program=''
-  moved=$(list_moved_servers)
-  while read -r _ former address; do
-    if [[ -z "${former}" ]]; then continue; fi
-    program+="/${line_pattern}/s/([\"' =,[])${former//./\\.}([]\"' ,}\\r]|\$)/\\1${address}\\2/g;"
-  done <<<"${moved}"
-  sed -E "${program}"
-}
-
-# Prints the bundle's inventory with the new addresses, or nothing if no server has moved.
-get_corrected_inventory() {
-  local moved file
-  moved=$(list_moved_servers)
-  if [[ -z "${moved}" ]]; then return 0; fi
-  for file in "${SELF%/*}"/{,../}inventory.json; do
-    if [[ -f "${file}" ]]; then
-      replace_former_addresses . <"${file}"
-      return
-    fi
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
   done
-}
-
-is_corrected_inventory_pending() {
-  local corrected
-  corrected=$(get_corrected_inventory)
-  [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
-}
-
-write_corrected_inventory() {
-  local corrected
-  corrected=$(get_corrected_inventory)
-  run write_file plan-recovery/inventory.json <<<"${corrected}"
-}
-
-report_moved_servers() {
-  local moved
-  moved=$(list_moved_servers | awk '{ print $1 " to " $3 }' | paste -sd ,)
-  if [[ -n "${moved}" ]]; then
-    warn "servers have moved: ${moved//,/, }. This bundle cannot see them in another quorum loss. Once the recovery is \
-finished, compile ${DATA_DIR}/plan-recovery/inventory.json, and set up every server with the new bundle"
-  fi
+  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -786,8 +819,10 @@ set_option() {
       ;;
     *,*) # a list, which may also be given by repeating the flag
       pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -832,6 +867,57 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
+}
+
+# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+require_silent_former_addresses() {
+  local host former url listening
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
+    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
+      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+  fi
+}
+
+# Prints the bundle's inventory with the new addresses, or nothing if no host has moved.
+get_corrected_inventory() {
+  local file
+  if ! has_moves; then return 0; fi
+  for file in "${SELF%/*}"/{,../}inventory.json; do
+    if [[ -f "${file}" ]]; then
+      replace_former_addresses . <"${file}"
+      return
+    fi
+  done
+}
+
+is_corrected_inventory_pending() {
+  local corrected
+  corrected=$(get_corrected_inventory)
+  [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
+}
+
+write_corrected_inventory() {
+  local corrected
+  corrected=$(get_corrected_inventory)
+  run write_file plan-recovery/inventory.json <<<"${corrected}"
+}
+
+report_moves() {
+  local moves
+  if ! has_moves; then return 0; fi
+  moves=$(list_moves | awk '{ print $1 " to " $3 }' | paste -sd ,)
+  warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use their former addresses. Once the recovery is \
+finished, compile ${DATA_DIR}/plan-recovery/inventory.json, and set up every server with the new bundle"
 }
 
 # Markers are entries of RUN_DIR that record how far a recovery has come on this host:
@@ -910,6 +996,13 @@ with_timeout() {
   wait "$!" || status=$?
   if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
   return "${status}"
+}
+
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
@@ -1081,7 +1174,7 @@ list_stopped_instances() {
 # Prints what earlier scripts recorded about a database, or an empty record:
 #   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
 #   voters          the etcd members at the last update, which are the only ones in patroni.yaml
-#   moved           the servers whose new addresses that update has put into patroni.yaml
+#   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded
 #   first_backups   the nodes that have a new backup repository, and no backup in it yet
 #   deleted         the complete spec of a database that had no node left, from the moment its deletion began
@@ -1260,19 +1353,16 @@ print_deletion_commands() {
   info "Only if database ${database} was deleted after the backup, run: bash recover.sh --delete-database ${database}"
 }
 
-# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
-read_etcd() {
-  local output
-  output=$("$@" 2>/dev/null) || output=$("$@") \
-    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
-  printf '%s\n' "${output}"
-}
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'; }
 
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(read_etcd get_key_root) || return
-  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable
+  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -1280,7 +1370,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }
@@ -1548,7 +1638,8 @@ build_database_report() {
     remote_notes=$(get_keys_below plan-recovery/repairs/)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
-      follow_ups=$(read_etcd list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}")
+      follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
+        || die_etcd_unreadable
       row=$(jq -c --argjson notes "${remote_notes}" \
         '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
       repairs=$(list_repairs "${row}")
@@ -2170,7 +2261,7 @@ report_stack_file() {
   local file name node host
   file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
-    warn "${file} pins replaced nodes, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
+    warn "${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
     file+='.corrected'
   fi
   while read -r name node; do
@@ -2298,6 +2389,7 @@ main() {
   require_commands flock
   enter_data_dir
   use_bundled_tools
+  load_new_addresses .
   preflight
 
   if is_dry_run; then
@@ -2307,6 +2399,7 @@ main() {
     exit 3
   fi
   start_log "$*"
+  record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
   info "Done. Next: ${NEXT}"

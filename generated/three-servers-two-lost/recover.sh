@@ -13,10 +13,12 @@
 #   --retire HOST,HOST   like --gone, for hosts that no machine will replace
 #   --reattach HOST,HOST   on the recovery host: drop the etcd membership of servers whose etcd data alone is bad
 #   --join HOST,HOST   on the recovery host: join client hosts that have been cleared
-#   --host HOST   which host this is, if several run on this machine
+#   --host HOST   which host this is, if it has moved or several run on this machine
 #   --recovery-host HOST   check that this is the bundle that recovers on HOST
 #
 # Passed on to the scripts that take them:
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command
 #   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
@@ -31,7 +33,6 @@
 #   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
 #   --connect-as USER   the database user for supporting services that have none
 #   --parallel N   update this many databases at a time, instead of 4
-#   --address ADDRESS   this machine's IP address, if it replaces a server that had another
 #   --writes-paused   confirm that applications have stopped writing
 #   --database DB,DB   add hosts to these databases only
 #   --source-node NODE   copy or restore this node instead
@@ -52,15 +53,15 @@ fi
 
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
-readonly RECOVERY_API='http://192.168.104.1:3000'
-readonly RECOVERY_ETCD='https://192.168.104.1:2379'
+declare RECOVERY_API='http://192.168.104.1:3000'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly DEADLINE_ETCD='60'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
-readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
-readonly -A API_URL_OF=(
+declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
   ['host-3']='http://192.168.104.3:3000'
@@ -82,6 +83,8 @@ readonly -A OPTION_SYNTAX=(
   ['--join']='HOST,HOST'
   ['--host']='HOST'
   ['--recovery-host']='HOST'
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
   ['--incident']='N'
   ['--verbose']=''
   ['--fenced']='HOST,HOST'
@@ -96,7 +99,6 @@ readonly -A OPTION_SYNTAX=(
   ['--release']='DB,DB'
   ['--connect-as']='USER'
   ['--parallel']='N'
-  ['--address']='ADDRESS'
   ['--writes-paused']=''
   ['--database']='DB,DB'
   ['--source-node']='NODE'
@@ -113,8 +115,8 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   '06-reattach-on-host-3.sh reattach host-3 host-3 always --swarm-token-file'
   'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --retire --reattach --quorum-intact --accept-divergence --restore-database --delete-database --release --connect-as --parallel'
   'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --retire --reattach --quorum-intact --accept-divergence --restore-database --delete-database --release --connect-as --parallel'
-  'if-needed/03-join-on-host-2.sh join host-2 host-2 if-needed --address --swarm-token-file'
-  'if-needed/04-join-on-host-3.sh join host-3 host-3 if-needed --address --swarm-token-file'
+  'if-needed/03-join-on-host-2.sh join host-2 host-2 if-needed --swarm-token-file'
+  'if-needed/04-join-on-host-3.sh join host-3 host-3 if-needed --swarm-token-file'
   'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --restore-database --delete-database --all --writes-paused --database --source-node --release --connect-as --parallel --no-verification'
   '07-verify-on-host-1.sh verify host-1 host-1 always --skip-verification'
 )
@@ -265,10 +267,6 @@ require_valid_host_options() {
     die 64 '--from, --gone, --retire, --reattach and --join work only on the recovery host' \
       "run this command on ${RECOVERY_HOST}"
   fi
-  if [[ -n "${OPTIONS[--address]:-}" ]] && { [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up; }; then
-    die 64 '--address is for a server that joins a running cluster' \
-      "the recovery host needs its old address. If it is ${RECOVERY_HOST}, run bash recover.sh there first"
-  fi
   for host in ${named//,/ }; do
     if [[ "${host}" == "${HOST}" ]] || ! is_one_of "${host}" "${HOSTS[@]}"; then
       die 64 "${host} is not one of the other hosts" "the hosts are: ${HOSTS[*]}"
@@ -304,7 +302,6 @@ is_needed() {
       ;;
     reattach | client-swarm)
       if is_gone "${subject}" || is_removed "${subject}"; then return 1; fi
-      if [[ "${subject}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then return 1; fi
       if [[ "${subject}" == "${HOST}" ]] && is_new_machine; then return 1; fi
       [[ "${subject}" == "${HOST}" || "${when}" == 'always' ]]
       ;;
@@ -313,7 +310,7 @@ is_needed() {
       if [[ "${role}" == 'join' && "${subject}" != "${HOST}" ]] && is_back "${subject}"; then return 1; fi
       if [[ "${when}" == 'always' && "${subject}" != "${HOST}" ]] && is_retired "${subject}"; then return 1; fi
       if [[ "${when}" == 'always' ]] || is_listed "${subject}" "${OPTIONS[--join]:-}"; then return 0; fi
-      [[ "${subject}" == "${HOST}" ]] && { [[ -n "${OPTIONS[--address]:-}" ]] || is_removed "${HOST}"; }
+      [[ "${subject}" == "${HOST}" ]] && is_removed "${HOST}"
       ;;
   esac
 }
@@ -321,7 +318,7 @@ is_needed() {
 # Fails if the records of the removals show that the re-add script has nothing to do. They do not show the instances
 # that a recovery host has lost itself.
 may_lack_instances() {
-  local records moved servers
+  local records
   unset REGISTERED_HOSTS # this run may have changed them
   is_cluster_up || return 1
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then
@@ -332,13 +329,11 @@ may_lack_instances() {
     || compgen -G "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${PLAN}-*/from-backup" >/dev/null; then
     return 0
   fi
-  HOST_ENTRIES=$(get_host_entries) && moved=$(list_moved_servers) || return 0
-  if [[ -n "${moved}" ]]; then return 0; fi
-  servers=$(join_with_commas "${SERVERS[@]}")
-  jq -se --arg registered "${REGISTERED_HOSTS}" --arg servers "${servers}" '
+  if has_moves; then return 0; fi
+  jq -se --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" '
     def has_registered: any(.[]; IN($registered / "\n" | .[]));
     any(.[]; .deleted or .first_backups[0] or (.hosts | keys | has_registered)
-      or (.voters and ($servers / "," - .voters | has_registered)))' <<<"${records}" >/dev/null
+      or (.voters and ($servers / " " - .voters | has_registered)))' <<<"${records}" >/dev/null
 }
 
 is_restore_phase() {
@@ -400,7 +395,12 @@ is_gone() {
 
 # Asks for the hosts once, when they are first needed.
 is_cluster_up() {
-  if [[ ! -v REGISTERED_HOSTS ]]; then REGISTERED_HOSTS=$(get_host_entries | jq -r '.[].id') || REGISTERED_HOSTS=''; fi
+  if [[ ! -v REGISTERED_HOSTS ]]; then
+    REGISTERED_HOSTS=''
+    HOST_ENTRIES=$(get_host_entries) || return 1
+    REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+    learn_new_addresses
+  fi
   [[ -n "${REGISTERED_HOSTS}" ]]
 }
 
@@ -443,7 +443,7 @@ run_script() {
   local flag log_before log_after status=0
   local -a arguments=()
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
-  for flag in --incident --verbose ${flags}; do
+  for flag in --address --moved --incident --verbose ${flags}; do
     if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
     arguments+=("${flag}")
     if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then arguments+=("${OPTIONS["${flag}"]}"); fi
@@ -536,13 +536,26 @@ hand_over() {
     info 'Pause application writes first: rows that are written while a node is added may never replicate.'
     command+=' --writes-paused'
   elif is_one_of "${role}" join client-clear && is_removed "${host}"; then
-    if [[ "${role}" == 'join' ]]; then info "If the new ${host} has another address, add: --host ${host} --address ADDRESS"; fi
     info "Only if no machine will replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
   elif [[ "${host}" != "${RECOVERY_HOST}" ]]; then
     info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --gone ${gone}${host}"
   fi
+  # The next host cannot ask the cluster where the recovery host is, and the cluster does not know a client's address yet.
+  if [[ "${host}" != "${RECOVERY_HOST}" ]]; then
+    command+=$(get_moved_option "${RECOVERY_HOST}")
+    if is_ip_address "${ADDRESSES_OF["${host}"]%% *}"; then
+      info "If ${host} has a new address, add: --host ${host} --address ADDRESS"
+    fi
+  elif ! is_one_of "${HOST}" "${SERVERS[@]}"; then
+    command+=$(get_moved_option "${HOST}")
+  fi
   finish 0 elsewhere "Next: ${script}. Log in to ${host} (${ADDRESSES_OF["${host}"]%% *}) and run: ${command}" \
     "${script}" "${host}"
+}
+
+get_moved_option() {
+  local host="$1"
+  if has_moved "${host}"; then echo " --moved ${host}=${ADDRESSES_OF["${host}"]%% *}"; fi
 }
 
 finish() {
@@ -550,6 +563,9 @@ finish() {
   local left
   left=$(printf '%s\n' "${LEFT[@]}")
   if [[ -n "${left}" ]]; then info "Left to do: ${left//$'\n'/; }"; fi
+  if [[ "${state}" == 'stopped' ]] && has_moved "${RECOVERY_HOST}"; then
+    info "On any other host, add:$(get_moved_option "${RECOVERY_HOST}" || true)"
+  fi
   info "${text}"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then
     jq -n --arg plan 'acme-host-1' --arg host "${HOST}" --arg state "${state}" --arg text "${text}" --arg left "${left}" \
@@ -611,6 +627,9 @@ start_in_bundle() {
   fi
   use_bundled_tools
   require_commands jq curl ip
+  HOST="${OPTIONS[--host]:-}"
+  load_new_addresses "${DATA_DIR_OF[@]}"
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
   find_host
   if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
 }
@@ -687,6 +706,7 @@ show_changes() {
   local listing change
   listing=$(get_listed_changes "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
@@ -762,7 +782,6 @@ has_joined() {
   local state api_state
   state=$(get_host_field "${host}" .status.state)
   if [[ "${state}" != 'healthy' ]]; then return 1; fi
-  api_url=$(get_current_url "${host}" "${api_url}")
   api_state=$(probe_api "${api_url}")
   [[ "${api_state}" == 'serving' ]]
 }
@@ -785,18 +804,23 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
+require_own_address() {
+  local address="${OPTIONS[--address]}"
+  if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
+  if ! has_address "${address}"; then
+    die 78 "this machine does not have the address ${address}" 'give one of its own: ip -o address'
+  fi
+}
+
 # Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
 find_host() {
   local matches
   matches=$(get_hosts_by_machine_id)
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
-  if [[ -z "${matches}" && -n "${OPTIONS[--address]:-}" ]] && is_one_of "${OPTIONS[--host]:-}" "${SERVERS[@]}"; then
-    matches="${OPTIONS[--host]}"
-  fi
   HOST="${OPTIONS[--host]:-${matches}}"
   if [[ -z "${matches}" ]]; then
     die 78 'this machine has the address of no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. If this machine replaces a server, add --host SERVER --address ITS_OWN_ADDRESS"
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
   elif [[ "${HOST}" == *' '* ]]; then
     die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
   elif ! is_listed "${HOST}" "${matches}"; then
@@ -855,11 +879,24 @@ get_ip_addresses() {
   fi
 }
 
-# Prints a URL with another address in it.
-get_url_at() {
-  local url="$1" address="$2"
-  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
-  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_family() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
+has_address() {
+  local address="$1"
+  local ip_address route
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+  done
+  return 1
 }
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
@@ -869,45 +906,115 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
-is_ip_address() {
-  local address="$1"
-  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
-  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
-}
-
-# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
-get_new_address() {
-  local host="$1"
-  local former="${ADDRESSES_OF["${host}"]:-}" current address
-  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
-    echo "${OPTIONS[--address]}"
-    return
-  fi
-  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
-    return 0
-  fi
-  current=$(get_host_field "${host}" '.peer_addresses[]?')
-  for address in ${current}; do
-    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
   done
-  echo "${current%%$'\n'*}"
+  RECORDED_MOVES=''
+  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
 }
 
-# Prints one of a host's URLs from the inventory, at the address that the host has now.
-get_current_url() {
-  local host="$1" url="$2"
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_API RECOVERY_ETCD RECOVERY_SWARM); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
   local address
-  address=$(get_new_address "${host}")
-  if [[ -n "${address}" ]]; then get_url_at "${url}" "${address}"; else echo "${url}"; fi
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
 }
 
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each server that has moved.
-list_moved_servers() {
-  local host address
-  for host in "${SERVERS[@]}"; do
-    address=$(get_new_address "${host}")
-    if [[ -n "${address}" ]]; then echo "${host} ${ADDRESSES_OF["${host}"]%% *} ${address}"; fi
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
   done
+  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -940,8 +1047,10 @@ set_option() {
       ;;
     *,*) # a list, which may also be given by repeating the flag
       pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -1024,6 +1133,13 @@ with_timeout() {
   return "${status}"
 }
 
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
   local architecture expected found folder
@@ -1083,19 +1199,16 @@ read_identity() {
   fi
 }
 
-# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
-read_etcd() {
-  local output
-  output=$("$@" 2>/dev/null) || output=$("$@") \
-    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
-  printf '%s\n' "${output}"
-}
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'; }
 
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(read_etcd get_key_root) || return
-  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable
+  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -1103,7 +1216,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }

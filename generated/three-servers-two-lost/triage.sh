@@ -35,7 +35,7 @@ readonly DEADLINE_SWARM='0'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
-readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 readonly -A MACHINE_ID_OF=(['host-1']='' ['host-2']='' ['host-3']='')
 readonly -a BUNDLED_TOOLS=()
 readonly -A OPTION_SYNTAX=(
@@ -1242,7 +1242,7 @@ load_credentials() {
 # Requires certificates that the CA signed, that are valid now, match their keys and cover this host's address.
 require_valid_certificates() {
   local directory="$1"
-  local name verdict certified_key public_key check='-checkhost'
+  local name verdict certified_key public_key
   local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   for name in etcd-user etcd-server; do
     if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
@@ -1255,12 +1255,10 @@ require_valid_certificates() {
     fi
   done
 
-  # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  if [[ "${ADDRESS}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
-  verdict=$(openssl x509 -noout "${check}" "${ADDRESS}" -in "${directory}/etcd-server.crt" 2>&1) || true
-  if [[ "${verdict}" != *'does match'* ]]; then
-    die 78 "etcd-server.crt does not cover ${ADDRESS}: ${verdict}" \
-      "put ${HOST}'s peer address first in the inventory, or ${restore}"
+  # Phase 3 signs a certificate for a new address.
+  if ! is_relocating && ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
+    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
+      "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
   fi
 }
 
@@ -1300,13 +1298,10 @@ find_host() {
   local matches
   matches=$(get_hosts_by_machine_id)
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
-  if [[ -z "${matches}" && -n "${OPTIONS[--address]:-}" ]] && is_one_of "${OPTIONS[--host]:-}" "${SERVERS[@]}"; then
-    matches="${OPTIONS[--host]}"
-  fi
   HOST="${OPTIONS[--host]:-${matches}}"
   if [[ -z "${matches}" ]]; then
     die 78 'this machine has the address of no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. If this machine replaces a server, add --host SERVER --address ITS_OWN_ADDRESS"
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
   elif [[ "${HOST}" == *' '* ]]; then
     die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
   elif ! is_listed "${HOST}" "${matches}"; then
@@ -1378,6 +1373,14 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -1408,8 +1411,10 @@ set_option() {
       ;;
     *,*) # a list, which may also be given by repeating the flag
       pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -1487,6 +1492,16 @@ def assess_quorum:
   | . + ($count | {required, missing,
       tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
 JQ
+}
+
+# Succeeds if a certificate is valid for a host name or an IP address.
+covers_address() {
+  local certificate="$1" address="$2"
+  local verdict check='-checkhost'
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
+  [[ "${verdict}" == *'does match'* ]]
 }
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.

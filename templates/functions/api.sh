@@ -32,6 +32,7 @@ load_host_entries() {
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  learn_new_addresses
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
@@ -59,7 +60,7 @@ wait_for_healthy_hosts() {
 # must also answer itself, or have reported since the given Unix time.
 probe_hosts() {
   local since="$1"
-  local statuses host state updated_at reported api_url api_state
+  local statuses host state updated_at reported api_state
   statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
   for host in "${@:2}"; do
     read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
@@ -68,8 +69,7 @@ probe_hosts() {
       return
     fi
     if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
-    api_url=$(get_current_url "${host}" "${API_URL_OF["${host}"]:-}")
-    api_state=$(probe_api "${api_url}" 2)
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
     if [[ "${api_state}" != 'serving' ]]; then
       echo "${host} has not reported since ${updated_at}"
       return

@@ -32,7 +32,7 @@ load_credentials() {
 # Requires certificates that the CA signed, that are valid now, match their keys and cover this host's address.
 require_valid_certificates() {
   local directory="$1"
-  local name verdict certified_key public_key check='-checkhost'
+  local name verdict certified_key public_key
   local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   for name in etcd-user etcd-server; do
     if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
@@ -45,12 +45,10 @@ require_valid_certificates() {
     fi
   done
 
-  # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  if [[ "${ADDRESS}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
-  verdict=$(openssl x509 -noout "${check}" "${ADDRESS}" -in "${directory}/etcd-server.crt" 2>&1) || true
-  if [[ "${verdict}" != *'does match'* ]]; then
-    die 78 "etcd-server.crt does not cover ${ADDRESS}: ${verdict}" \
-      "put ${HOST}'s peer address first in the inventory, or ${restore}"
+  # Phase 3 signs a certificate for a new address.
+  if ! is_relocating && ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
+    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
+      "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
   fi
 }
 

@@ -61,6 +61,18 @@ write_file() {
   sync -- "${path%/*}"
 }
 
+# Like write_file, for a file that exists. Its owner and mode stay, and its old contents are kept as PATH.old.
+rewrite_file() {
+  local path="$1"
+  cat >"${SCRATCH}/rewritten"
+  run cp -a --backup=numbered -- "${path}" "${path}.old"
+  run cp -a -- "${path}" "${path}.new"
+  run cp -- "${SCRATCH}/rewritten" "${path}.new"
+  run sync -- "${path}.old" "${path}.new"
+  run mv -T -- "${path}.new" "${path}"
+  run sync -f -- "${path}"
+}
+
 # Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
 set_aside() {
   local name target attempt

@@ -19,9 +19,7 @@ get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 # Prints the lines of get_members that belong to a server.
 get_members_of() {
   local host="$1"
-  local url
-  url=$(get_current_url "${host}" "${PEER_URL_OF["${host}"]}")
-  get_members | awk -v name="${host}" -v url="${url}" \
+  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
@@ -73,7 +71,7 @@ probe_etcd_health() {
 get_client_url() {
   local host="$1"
   if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
-    get_current_url "${host}" "${CLIENT_URL_OF["${host}"]}"
+    echo "${CLIENT_URL_OF["${host}"]}"
   else
     etcdctl_timed member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
   fi

@@ -11,7 +11,6 @@ has_joined() {
   local state api_state
   state=$(get_host_field "${host}" .status.state)
   if [[ "${state}" != 'healthy' ]]; then return 1; fi
-  api_url=$(get_current_url "${host}" "${api_url}")
   api_state=$(probe_api "${api_url}")
   [[ "${api_state}" == 'serving' ]]
 }

@@ -45,8 +45,10 @@ get_revision_from_peer() {
 #   unknown                   a port is open, but there is no usable answer
 probe_server() {
   local host="$1"
-  local address api_url client_url peer_url listening
-  for address in ${ADDRESSES_OF["${host}"]}; do
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")

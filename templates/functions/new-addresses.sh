@@ -1,119 +1,126 @@
-# A replacement server may join from another address than the inventory has. Later scripts learn it from its host entry.
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
-is_ip_address() {
-  local address="$1"
-  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
-  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
-}
-
-# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
-get_new_address() {
-  local host="$1"
-  local former="${ADDRESSES_OF["${host}"]:-}" current address
-  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
-    echo "${OPTIONS[--address]}"
-    return
-  fi
-  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
-    return 0
-  fi
-  current=$(get_host_field "${host}" '.peer_addresses[]?')
-  for address in ${current}; do
-    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
   done
-  echo "${current%%$'\n'*}"
+  RECORDED_MOVES=''
+  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
 }
 
-# Prints one of a host's URLs from the inventory, at the address that the host has now.
-get_current_url() {
-  local host="$1" url="$2"
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_API RECOVERY_ETCD RECOVERY_SWARM); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
   local address
-  address=$(get_new_address "${host}")
-  if [[ -n "${address}" ]]; then get_url_at "${url}" "${address}"; else echo "${url}"; fi
-}
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each server that has moved.
-list_moved_servers() {
-  local host address
-  for host in "${SERVERS[@]}"; do
-    address=$(get_new_address "${host}")
-    if [[ -n "${address}" ]]; then echo "${host} ${ADDRESSES_OF["${host}"]%% *} ${address}"; fi
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
   done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
 }
 
-require_free_address() {
-  local address="${OPTIONS[--address]:-}"
-  local host used
-  if [[ -z "${address}" ]]; then return 0; fi
-  if ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "give one of this machine's: ip -o address"
-  elif ! is_ip_address "${ADDRESS}"; then
-    die 64 "the inventory knows ${HOST} by its name, ${ADDRESS}" 'point that name at this machine, and leave out --address'
-  fi
-  for host in "${HOSTS[@]}" ${REGISTERED_HOSTS}; do
-    used="${ADDRESSES_OF["${host}"]:-} $(get_host_field "${host}" '.peer_addresses[]?')"
-    if [[ "${host}" != "${HOST}" ]] && is_listed "${address}" "${used}"; then
-      die 78 "${address} belongs to ${host}" "give this machine an address of its own"
-    fi
-  done
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
 }
 
-# A moved server is a member again, so nothing else would notice its old machine in the old cluster.
-require_no_cluster_at_former_addresses() {
-  local moved host former has_leader
-  moved=$(list_moved_servers)
-  if [[ -z "${moved}" ]]; then return 0; fi
-  while read -r host former _; do
-    has_leader=$(probe_leader "${CLIENT_URL_OF["${host}"]}" </dev/null)
-    if [[ "${has_leader}" == 'yes' ]]; then
-      die 78 "split brain: the old cluster is running at ${former}, the former address of ${host}" \
-        'power that machine off, then run this script again'
-    fi
-  done <<<"${moved}"
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Copies standard input, with the new address of each moved server on the lines that match a pattern.
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
 replace_former_addresses() {
   local line_pattern="$1"
-  local moved former address program=''
-  moved=$(list_moved_servers)
-  while read -r _ former address; do
-    if [[ -z "${former}" ]]; then continue; fi
-    program+="/${line_pattern}/s/([\"' =,[])${former//./\\.}([]\"' ,}\\r]|\$)/\\1${address}\\2/g;"
-  done <<<"${moved}"
-  sed -E "${program}"
-}
-
-# Prints the bundle's inventory with the new addresses, or nothing if no server has moved.
-get_corrected_inventory() {
-  local moved file
-  moved=$(list_moved_servers)
-  if [[ -z "${moved}" ]]; then return 0; fi
-  for file in "${SELF%/*}"/{,../}inventory.json; do
-    if [[ -f "${file}" ]]; then
-      replace_former_addresses . <"${file}"
-      return
-    fi
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
   done
-}
-
-is_corrected_inventory_pending() {
-  local corrected
-  corrected=$(get_corrected_inventory)
-  [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
-}
-
-write_corrected_inventory() {
-  local corrected
-  corrected=$(get_corrected_inventory)
-  run write_file plan-recovery/inventory.json <<<"${corrected}"
-}
-
-report_moved_servers() {
-  local moved
-  moved=$(list_moved_servers | awk '{ print $1 " to " $3 }' | paste -sd ,)
-  if [[ -n "${moved}" ]]; then
-    warn "servers have moved: ${moved//,/, }. This bundle cannot see them in another quorum loss. Once the recovery is \
-finished, compile ${DATA_DIR}/plan-recovery/inventory.json, and set up every server with the new bundle"
-  fi
+  sed -E "${program}"
 }

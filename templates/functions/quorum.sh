@@ -49,6 +49,7 @@ assess_survey() {
 # Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
 require_quorum_lost() {
   local service_state stop_command fix
+  require_silent_former_addresses
   require_no_leader "${SERVERS[@]}"
 
   # With wrong ports in the inventory, a healthy cluster would be silent too.
@@ -62,6 +63,9 @@ require_quorum_lost() {
     # Starting it may be all that the cluster needs.
     if [[ "${SOURCE}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
   fi
+
+  # The old members do not accept this one from its new address.
+  if is_certificate_outdated; then STATE_OF["${HOST}"]='moved'; fi
 
   fix=$(get_majority_advice)
   require_no_majority "${fix}"
@@ -96,6 +100,7 @@ require_no_new_leader() {
 # Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
 require_no_other_cluster() {
   local revision
+  require_silent_former_addresses
   require_no_leader "${OTHER_SERVERS[@]}"
   require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
   if ! has_marker started; then
@@ -147,6 +152,7 @@ require_valid_fenced_option() {
   local fenced="${OPTIONS[--fenced]:-}"
   local host
   for host in ${fenced//,/ }; do
+    if has_moved "${host}"; then continue; fi
     if [[ "${host}" == "${HOST}" ]] || ! is_listed "${host}" "${OTHER_SERVERS[*]} ${BACKUP_VOTERS}"; then
       die 64 "--fenced names ${host}, which is not one of the other servers" "choose from: ${OTHER_SERVERS[*]}"
     fi
@@ -155,7 +161,7 @@ require_valid_fenced_option() {
 
 # Silence proves nothing, so the operator confirms that each unreachable server is off.
 require_fencing() {
-  local unreachable host typed
+  local unreachable host machine typed
   local -a unconfirmed=()
   unreachable=$(get_servers_to_fence)
   for host in ${unreachable}; do
@@ -169,7 +175,8 @@ require_fencing() {
 
   warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
   for host in "${unconfirmed[@]}"; do
-    info "Is ${host} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
+    machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
     read -r typed || true
     if [[ "${typed}" != "${host}" ]]; then
       die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then add --fenced ${unreachable// /,}"
@@ -184,11 +191,16 @@ require_fencing() {
 }
 
 # Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.
+# A server that has just moved may have left a machine behind, whatever answers at its new address.
 get_servers_to_fence() {
   local host hold='none'
-  for host in $(get_other_servers_in unreachable); do
-    if has_marker id; then hold=$(probe_remote_hold "${host}"); fi
-    if [[ "${hold}" != 'held' ]]; then echo "${host}"; fi
+  for host in "${SERVERS[@]}"; do
+    if has_moved "${host}" && ! is_listed "${host}" "${RECORDED_MOVES}"; then
+      echo "${host}"
+    elif [[ "${host}" != "${HOST}" && "${STATE_OF["${host}"]}" == 'unreachable' ]]; then
+      if has_marker id; then hold=$(probe_remote_hold "${host}"); fi
+      if [[ "${hold}" != 'held' ]]; then echo "${host}"; fi
+    fi
   done | paste -sd ' '
 }
 

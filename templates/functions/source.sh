@@ -115,7 +115,7 @@ load_backup() {
     CREDENTIALS_DIR="${directory}" ARCHIVE_DIR="${directory}"
   elif [[ ! -e generated.config.json ]]; then
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
-      "use a backup archive of ${HOST}${backup_host:+, or restore this one on a machine with the address of ${backup_host}}"
+      "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
   fi
 }
 
@@ -208,6 +208,7 @@ get_intact_database_revision() {
 # Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
 prepare_snapshot() {
   local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision=''
+  unset IS_SNAPSHOT_VERIFIED
   EXIT_HOOKS+=(remove_working_copies)
   remove_working_copies
   run mkdir -p -- "${RUN_DIR}"
@@ -219,6 +220,8 @@ prepare_snapshot() {
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"
     run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
+    # What comes out of an archive has just been hashed, so a restore in this script need not do it again.
+    if [[ -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
   require_highest_revision "${revision}"

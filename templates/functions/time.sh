@@ -17,6 +17,13 @@ with_timeout() {
   return "${status}"
 }
 
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
 # Leaves the last state in LAST_STATE.
 poll_until() {

@@ -37,7 +37,7 @@ const wrappers =
 
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
-  /^(step|poll_until|read_etcd|start_job|clean_up): \$/u, // the function is judged where it is named
+  /^(step|poll_until|retry_once|start_job|clean_up): \$/u, // the function is judged where it is named
   /^log: > \$\{LOG_FILE/u,
   /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
   /^get_tool_version: \$@$/u, // prints the version

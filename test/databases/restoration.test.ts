@@ -31,6 +31,24 @@ async function loseSite() {
   return { cluster, joinHosts, reAdd };
 }
 
+test.each([
+  [{ type: 'posix', base_path: '/not/mounted' }, 'at /not/mounted'],
+  [{ ...repository, s3_endpoint: 'https://127.0.0.1:1' }, 'at 127.0.0.1:1'],
+])('deletes nothing while the repository is out of reach: %j', async (unreachable, place) => {
+  const { cluster, run, loseInstanceData } = await startHost();
+  cluster.database.spec.backup_config = { repositories: [unreachable] };
+  loseInstanceData();
+  for (const id of ['host-2', 'host-3']) setHostState(cluster, id, 'unreachable');
+  const options = ['--apply', '--also', 'host-3', '--restore-database', 'db1'];
+  expectExit(
+    await run('remove-host-2', ...options),
+    69,
+    'cannot reach the backups of database db1',
+    place,
+  );
+  expect(cluster.changes).toEqual([]);
+});
+
 test('restores the node that has backups, and copies the others from it', async () => {
   const { cluster, joinHosts, reAdd } = await loseSite();
   expectExit(await reAdd(), 0, 'db1 is restored once a host of its node n2 has joined');

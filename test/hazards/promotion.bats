@@ -163,6 +163,21 @@ finish_recovery() {
   finish_recovery
 }
 
+@test "an empty mount point does not pass for an instance without commits" {
+  local directory
+  with_replica "${three}" host-2 host-1
+  in_world commit_row unsent
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  directory=$(data_path host-2 instances/db-1)
+  mv -- "${directory}/pgdata" "${WORLD}/tmp/unmounted"
+  recovered host-2 'Log in to host-3'
+  assert_output --partial 'pgdata is missing. Mount its disk'
+  mv -T -- "${WORLD}/tmp/unmounted" "${directory}/pgdata"
+  recovered host-2 'Log in to host-3'
+  assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2'
+}
+
 @test "a replica that lacks what the fenced primary had published is not promoted" {
   with_replica "${three}" host-2 host-1
   set_state stuck/app-n1-host1 yes

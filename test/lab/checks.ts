@@ -24,6 +24,7 @@ import {
   serversOf,
   statusOf,
   waitHealthy,
+  withFormerAddresses,
 } from './cluster.ts';
 import { rootOf } from './machines.ts';
 import { changesOf, type Operator, recoveryHostOf, runScript, scriptOf } from './operator.ts';
@@ -80,7 +81,7 @@ export async function verifyRecovered(
   await check('one cluster, its voters', () => verifyMembers(hosts, baseline));
   await check('services as before', () => verifyServices(cluster, recovery, baseline, expected));
   for (const host of hosts) {
-    await check(`listeners on ${host.id}`, () => verifyListeners(host, baseline));
+    await check(`listeners on ${host.id}`, () => verifyListeners(cluster, host, baseline));
     if (expected.replaced?.includes(host.id) !== true) {
       await check(`files of ${host.id}`, () => verifyKept(host, files.get(host.id) ?? []));
     }
@@ -177,7 +178,8 @@ async function verifyServices(
       constraints: moved ? after.constraints : before.constraints,
       labels: expected.newSwarm === true ? withoutOurs(after, host).labels : before.labels,
     };
-    const [is, should] = [JSON.stringify(withoutOurs(after, host)), JSON.stringify(wanted)];
+    const is = withFormerAddresses(cluster, JSON.stringify(withoutOurs(after, host)));
+    const should = JSON.stringify(wanted);
     if (is !== should) throw new Error(`${host.service} is ${is}, was ${should}`);
     if (Object.keys(withoutOurs(after, host).labels).some((label) => label.startsWith('plan.'))) {
       throw new Error(`${host.service} still carries a recovery label`);
@@ -205,16 +207,18 @@ function withoutMark(spec: ServiceSpec): ServiceSpec {
   return { ...spec, labels, environment, mounts, restartDelay: Number.parseInt(mark, 10) * 1e9 };
 }
 
-async function verifyListeners(host: Host, baseline: Baseline): Promise<string> {
+async function verifyListeners(cluster: Cluster, host: Host, baseline: Baseline): Promise<string> {
+  const list = async () =>
+    (await listeners(host)).map((place) => withFormerAddresses(cluster, place));
   const before = baseline.ports.get(host.id) ?? [];
   // The manager port reopens only once the node has been promoted again.
   const missingIn = (places: readonly string[]) =>
     before.filter((place) => !places.includes(place) && !place.endsWith(':2377'));
-  let now = await listeners(host);
+  let now = await list();
   // Docker opens its port for networks (7946) again after a change of the Swarm.
   for (let more = 30; more > 0 && missingIn(now).length > 0; more -= 1) {
     await sleep(2000);
-    now = await listeners(host);
+    now = await list();
   }
   const strange = now.filter((place) => !before.includes(place));
   if (strange.length > 0) throw new Error(`new listeners: ${strange.join(', ')}`);
@@ -347,6 +351,6 @@ export async function verifyChangesListed(
   return verifyListedChanges(
     directory,
     runs.map(({ path }) => path),
-    starts,
+    starts.map((start) => withFormerAddresses(cluster, start)),
   );
 }

@@ -8,6 +8,7 @@ import {
   attempt,
   createMachine,
   type Machine,
+  moveMachine,
   type Network,
   outside,
   powerCut,
@@ -49,8 +50,8 @@ export type Host = {
   readonly ports: Ports;
   readonly service: string;
   /** As in the inventory: the peer address, then the public one, if any. */
-  readonly addresses: readonly [string, ...string[]];
-  readonly swarmAddress: string;
+  addresses: readonly [string, ...string[]];
+  swarmAddress: string;
   readonly machine: Machine;
 };
 
@@ -150,6 +151,27 @@ export async function bootHost(cluster: Cluster, host: Host): Promise<void> {
   if (present.status === 0) return;
   await importImage(cluster, host.machine);
   await cluster.provision(host);
+}
+
+/** Moves a host that is off to a new address. Its inventory, and every file on its disk, keep the former one. */
+export async function moveHost(host: Host): Promise<void> {
+  await moveMachine(host.machine);
+  host.addresses = [host.machine.address];
+  host.swarmAddress = host.machine.address;
+}
+
+/** The options with which an operator tells recover.sh that this machine has moved. */
+export function getAddressOptions({ id, machine }: Host): readonly string[] {
+  return machine.formerAddress === undefined ? [] : ['--host', id, '--address', machine.address];
+}
+
+/** Puts the inventory's addresses into a text, so that it can be compared with one from before the incident. */
+export function withFormerAddresses({ hosts }: Cluster, text: string): string {
+  return hosts.reduce(
+    (result, { machine }) =>
+      result.replaceAll(machine.address, machine.formerAddress ?? machine.address),
+    text,
+  );
 }
 
 /** Docker is the first process of a machine, so the machine restarts with it. */

@@ -33,7 +33,9 @@ type MachineOptions = {
 /** One computer of the lab. Its disk survives a power cut, everything else does not. */
 export type Machine = MachineOptions & {
   readonly name: string;
-  readonly address: string;
+  address: string;
+  /** Set once the machine has moved. */
+  formerAddress?: string;
   readonly network: Network;
   /** Control Plane 0.6 asks the kernel for its address by way of a default route. */
   readonly defaultRoute: boolean;
@@ -172,6 +174,15 @@ export async function replaceMachine(machine: Machine): Promise<void> {
   const folder = dirname(rootOf(machine));
   await rename(folder, `${folder}.lost-${machine.power.disks}`);
   await makeDisk(machine);
+}
+
+/** Gives a machine that is off another address in the same network: .1 becomes .101. */
+export async function moveMachine(machine: Machine): Promise<void> {
+  if (machine.power.pid !== null) throw new Error(`${machine.name} is on: cut its power first`);
+  machine.formerAddress = machine.address;
+  machine.address = machine.address.replace(/\d+$/u, (last) => String(100 + Number(last)));
+  const hosts = `127.0.0.1 localhost\n${machine.address} ${machine.name}\n`;
+  await writeFile(join(rootOf(machine), 'etc/hosts'), hosts);
 }
 
 /** Boots a machine and waits until its dockerd answers. */

@@ -1,7 +1,7 @@
 // An operator who types only `bash recover.sh` and follows the advice that it prints.
 
 import { basename } from 'node:path';
-import { handOverToken, hostOf, tokenFile } from './cluster.ts';
+import { getAddressOptions, handOverToken, hostOf, tokenFile } from './cluster.ts';
 import {
   describeFailure,
   excuseRecordOnlyDatabases,
@@ -100,7 +100,12 @@ export async function runRecover(
   const host = hostOf(operator.cluster, hostId);
   const offset = (await readRecoveryLog(host)).length;
   const excuses = excuseRecordOnlyDatabases(operator.cluster, ['remove', 'verify']);
-  const ran = await runOnHost(operator, host, 'recover.sh', ['--yes', ...options, ...excuses]);
+  const ran = await runOnHost(operator, host, 'recover.sh', [
+    '--yes',
+    ...getAddressOptions(host),
+    ...options,
+    ...excuses,
+  ]);
   const log = (await readRecoveryLog(host)).slice(offset);
   for (const { path } of operator.bundle.scripts) {
     if (log.includes(`  ${basename(path)}  All checks passed`))

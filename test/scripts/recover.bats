@@ -101,22 +101,6 @@ load case
   assert [ -e "$(run_dir host-1 2)/started" ]
 }
 
-@test "a replacement joins from a new address, and the inventory is corrected" {
-  local -a options=(--host host-3 --swarm-token-file /root/manager-token)
-  world_with_two_voters
-  replace_machine host-3
-  set_state host/host-3/addresses 192.168.104.33
-  recover host-3 --yes
-  assert_refuses 78 'add --host SERVER --address'
-  recover host-3 --yes "${options[@]}" --address 192.168.104.2
-  assert_refuses 78 'does not have the address 192.168.104.2'
-  recovered host-3 'Log in to host-1' "${options[@]}" --address 192.168.104.33
-  assert_file_contains "${WORLD}/state/service/$(get_state host/host-3/service)/env" PEER_ADDRESSES=192.168.104.33
-  recovered host-1 'The recovery is finished' --writes-paused
-  assert_output --partial 'servers have moved: host-3 to 192.168.104.33'
-  assert_file_contains "$(here plan-recovery/inventory.json)" '"192.168.104.33"'
-}
-
 @test "--reattach gives a server new etcd data, and keeps its database node" {
   WORLD_INTACT=yes build_world before-the-incident/host-1
   bundle='before-the-incident'

@@ -108,6 +108,18 @@ switch_off() { in_world switched_off "$1" && settle; }
 reboot_host() { in_world rebooted "$1" && settle; }
 replace_machine() { in_world replaced "$1" && switch_on "$1"; }
 
+# move_machine HOST... restarts each machine in the network 192.168.204.0, or leaves it off.
+move_machine() {
+  local host address power
+  for host in "$@"; do
+    read -r address <"${WORLD}/state/host/${host}/addresses"
+    read -r power <"${WORLD}/state/host/${host}/power"
+    switch_off "${host}"
+    in_world moved "${host}" "192.168.204.${address##*.}"
+    if [[ "${power}" == on ]]; then switch_on "${host}"; fi
+  done
+}
+
 # pin FILE gives it the checksum that the inventory names.
 pin() { in_world pin_snapshot "$1"; }
 

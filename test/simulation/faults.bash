@@ -12,6 +12,7 @@ inject() {
   if [[ "${kind}" == reboot && "${target}" == "${WORLD_HOST}" ]]; then kind=power-cut; fi
   printf '%s %s before: %s\n' "${kind}" "${target}" "$(<"${WORLD}/interrupted-call")" >>"${WORLD}/injected"
   case "${kind}" in
+    failed-task) put failing-job yes ;;
     reboot) rebooted "${target}" ;;
     stall) stall_member "${target}" "${seconds}" ;;
     return)

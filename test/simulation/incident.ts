@@ -2,8 +2,11 @@
 
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { emitBundle } from '../../compiler/bundle/bundle.ts';
+import { serializePlan } from '../../compiler/bundle/bundle.ts';
+import { emitRecover, emitTopLevelRecover } from '../../compiler/emit/scripts/recover.ts';
+import { createScriptEmitter } from '../../compiler/emit/scripts/script.ts';
 import { loadTemplates, type Templates } from '../../compiler/emit/templates.ts';
+import { emitTriage } from '../../compiler/emit/triage.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
 import { buildPlans } from '../../compiler/pipeline/compile.ts';
 import { createInventory, type Scenario } from './scenario.ts';
@@ -25,13 +28,26 @@ export function locateScript(scenario: Scenario, recoveryHost: string, script: s
   return join(existsSync(join(top, script)) ? top : directory, script);
 }
 
+/** Leaves out the documents and the checksums, which would take a third of a seed's time. */
 function compileBundle(inventory: object, directory: string): void {
   const text = JSON.stringify(inventory);
   const parsed = parseInventory(text, 'inventory.json');
   if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
-  for (const file of emitBundle(buildPlans(parsed.inventory), text, templates)) {
-    mkdirSync(dirname(join(directory, file.path)), { recursive: true });
-    writeFileSync(join(directory, file.path), file.text, { mode: file.mode });
+  for (const plan of buildPlans(parsed.inventory)) {
+    const isAlone = plan.quorum.verdict === 'lost';
+    const files = [
+      { path: 'plan.json', text: serializePlan(plan) },
+      { path: 'inventory.json', text },
+      emitRecover(plan, templates),
+      ...emitTriage(plan, templates),
+      ...plan.scripts.map(createScriptEmitter(plan, templates)),
+      ...(isAlone ? [] : [{ ...emitTopLevelRecover(plan, templates), path: '../recover.sh' }]),
+    ];
+    for (const file of files) {
+      const path = join(directory, isAlone ? '' : plan.recovery.host, file.path);
+      mkdirSync(dirname(path), { recursive: true });
+      writeFileSync(path, file.text);
+    }
   }
 }
 
@@ -52,6 +68,11 @@ export function stageIncident(scenario: Scenario): void {
   );
   for (const [name, value] of Object.entries(site)) writeWorld(`state/${name}`, value);
   for (const { id, fate } of hosts) writeWorld(`state/host/${id}/state`, fate);
+  if (scenario.hasRepository) {
+    changeWorld(
+      `edit_database app '.spec.backup_config.repositories = [{id: "vault", type: "s3"}]'`,
+    );
+  }
   if (replica !== null) changeWorld(`add_replica ${replica.hosts.join(' ')}; write_to_clusters`);
   if (replica?.history === 'failover before backup')
     changeWorld('fail_over; start_instances; write_to_clusters');
@@ -71,8 +92,15 @@ export function stageIncident(scenario: Scenario): void {
     lagging: `switched_off ${firstHost}; write_to_clusters; ${incident}`,
     damaged: `${incident}; damage_data ${firstHost}; rebooted ${firstHost}`,
     'new machine': `${incident}; replaced ${firstHost}`,
+    'quorum kept': [
+      incident,
+      ...hosts.filter(({ fate }) => fate === 'returning').map(({ id }) => `damage_data ${id}`),
+    ].join('; '),
   }[scenario.condition];
-  changeWorld(`write_to_clusters; ${harm}; settle_events`);
+  const moves = hosts.flatMap(({ id, newAddress }) =>
+    newAddress === undefined ? [] : `switched_off ${id}; moved ${id} ${newAddress}; `,
+  );
+  changeWorld(`write_to_clusters; ${harm}; ${moves.join('')}settle_events`);
 
   writeWorld('count', '0');
   writeWorld('oversleep', '');

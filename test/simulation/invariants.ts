@@ -19,9 +19,15 @@ export function checkViolations(wasDisturbed: boolean): void {
 
 export function checkSecrets({ output, calls }: Result): void {
   const leak = [...output.split('\n'), ...calls.map(({ command }) => command)].find((text) =>
-    /secret-of-|database-secret|0s3cr3t|43fd95d275b5d48a/u.test(text),
+    /secret-of-|PRIVATE KEY|database-secret|0s3cr3t|43fd95d275b5d48a/u.test(text),
   );
   if (leak !== undefined) throw new Finding(`a secret is visible: ${leak}`);
+}
+
+/** Inside a condition, bash reports such an error and carries on. */
+export function checkShellErrors({ output }: Result): void {
+  const [error] = /^\S.*\.sh: line \d+: (?!.*Killed).*|^jq: error.*/mu.exec(output) ?? [];
+  if (error !== undefined) throw new Finding(`a script has a bug: ${error}`);
 }
 
 /** A script that refuses may have worked on copies in plan-recovery/, but has changed nothing else. */
@@ -55,23 +61,35 @@ export function checkQuorumReturned({ hosts }: Scenario): void {
   }
 }
 
-export function checkFinished({ hosts, orchestrator }: Scenario): void {
+export function checkFinished(
+  { hosts, orchestrator, hasRepository }: Scenario,
+  recoveryHost: string,
+): void {
+  const correctedInventory = readWorld(
+    `disk/${recoveryHost}${readHost(recoveryHost, 'data')}/plan-recovery/inventory.json`,
+  );
   const cluster = getCurrentCluster();
   const members = readLines(`state/members/${cluster}`).map((line) => line.split('|')[2]);
   const removalRecord = readWorld(`state/keys/${cluster}/plan-recovery%removed%app`);
   const problems: string[] = [];
-  for (const { id, mode, fate } of hosts) {
+  for (const { id, mode, fate, newAddress } of hosts) {
     if (readWorld(`state/record/${id}`) === '') {
       if (fate !== 'gone') problems.push(`${id} has been removed, and is not back`);
       if (members.includes(id)) problems.push(`${id} is removed but still votes`);
       continue;
     }
     if (removalRecord.includes(`"${id}":{`)) problems.push(`${id} lacks its database instances`);
-    if (readHost(id, 'cp') !== 'serving') problems.push(`${id} is ${readHost(id, 'cp')}`);
+    if (!['serving', 'intact'].includes(readHost(id, 'cp')))
+      problems.push(`${id} is ${readHost(id, 'cp')}`);
+    if (newAddress !== undefined && !correctedInventory.includes(`"${newAddress}"`)) {
+      problems.push(`the corrected inventory lacks the address of ${id}`);
+    }
     if (mode === 'server' && !members.includes(id)) problems.push(`${id} does not vote`);
     // Removing a Swarm hold restarts the server, which two voters cannot afford.
     if (orchestrator === 'systemd' || members.length !== 2) problems.push(...findLeftovers(id));
   }
+  if (hasRepository && readWorld('state/database/app.json') === '')
+    problems.push('the database has not been restored');
   if (listWorld('state/node').some((node) => readWorld(`state/node/${node}/mark`) !== '')) {
     problems.push('a node still has the recovery mark');
   }

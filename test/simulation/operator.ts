@@ -18,6 +18,8 @@ export interface Operator {
   /** The backup that was copied off the first host before the incident. */
   readonly backup: string;
   recoveryHost: string;
+  /** What recover.sh has said to add on any other host. */
+  movedOption: Command['flags'];
   /** What the operator means to run, next command first. */
   agenda: readonly Command[];
 }
@@ -39,6 +41,15 @@ const again = ({ command }: Situation) => [command];
 
 function addFlag({ command }: Situation, flag: string, value: string): readonly Command[] {
   return [{ ...command, flags: { ...command.flags, [flag]: value } }];
+}
+
+function addOwnAddress({ command }: Situation): readonly Command[] {
+  const { host, script, flags } = command;
+  const own = {
+    ...(script === 'recover.sh' && { '--host': host }),
+    '--address': readHost(host, 'addresses'),
+  };
+  return [{ ...command, flags: { ...flags, ...own } }];
 }
 
 function waitAndRetry(situation: Situation): readonly Command[] {
@@ -106,7 +117,7 @@ function goTo(situation: Situation, host: string, printed = ''): Command {
 const handOvers: readonly (readonly [RegExp, Reaction])[] = [
   [/^The recovery is finished/u, () => 'finished'],
   [
-    /Log in to (\S+) .* --gone (\S+)$/u,
+    /Log in to (\S+) .* --gone (\S+)/u,
     (situation, host, gone) => [{ ...removeHosts(situation, [gone]), host }, situation.command],
   ],
   [
@@ -117,10 +128,12 @@ const handOvers: readonly (readonly [RegExp, Reaction])[] = [
 
 /** Reactions to an error and its fix. The first match counts. */
 const fixes: readonly (readonly [RegExp, Reaction])[] = [
+  [/add (--host HOST )?--address (?:ADDRESS|with)/u, addOwnAddress],
   [
     /then add --fenced (\S+)/u,
     (situation, hosts) => {
-      powerOff(hosts);
+      // This host is named for the machine that it has left behind.
+      for (const host of hosts.split(',')) if (host !== situation.command.host) powerOff(host);
       return addFlag(situation, '--fenced', hosts);
     },
   ],
@@ -252,11 +265,13 @@ export function followAdvice(
   { status, output }: Result,
 ): Ending | null {
   const later = operator.agenda.slice(1);
+  const [, moved] = /^On any other host, add: --moved (\S+)/mu.exec(output) ?? [];
+  if (moved !== undefined) operator.movedOption = { '--moved': moved };
   // Unfinished business comes before a hand-over to the next host.
   if (
     status === 0 &&
     later.length > 0 &&
-    !/run: bash recover\.sh --(gone|join) \S+\n$/u.test(output)
+    !/run: bash recover\.sh --(gone|join) .*\n$/u.test(output)
   ) {
     operator.agenda = later;
     return null;

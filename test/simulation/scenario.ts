@@ -8,10 +8,20 @@ interface Host {
   readonly id: string;
   readonly mode: 'server' | 'client';
   readonly fate: Fate;
+  /** Its address after the incident, if that is not the inventory's. */
+  readonly newAddress?: string;
 }
 
 interface Fault {
-  readonly kind: 'kill' | 'pause' | 'undo' | 'power-cut' | 'reboot' | 'stall' | 'return';
+  readonly kind:
+    | 'kill'
+    | 'pause'
+    | 'undo'
+    | 'power-cut'
+    | 'reboot'
+    | 'stall'
+    | 'return'
+    | 'failed-task';
   /** It strikes just before the scripts make their change with this number. */
   readonly change: number;
   readonly target: string;
@@ -38,11 +48,18 @@ export interface Scenario {
   readonly hosts: readonly Host[];
   /** The host on which the operator begins, and what the incident did to it. */
   readonly firstHost: string;
-  readonly condition: 'running' | 'rebooted' | 'lagging' | 'damaged' | 'new machine';
+  readonly condition:
+    | 'running'
+    | 'rebooted'
+    | 'lagging'
+    | 'damaged'
+    | 'new machine'
+    | 'quorum kept';
   /** Whether the bundle is compiled after the incident, with the fates in the inventory. */
   readonly declaresFates: boolean;
   readonly hasStartGuard: boolean;
   readonly hasDatabase: boolean;
+  readonly hasRepository: boolean;
   readonly replica: Replica | null;
   readonly rejoin: 'evidence' | 'guide';
   /** State files of the world that describe the site. */
@@ -72,34 +89,77 @@ export function createScenario(seed: number): Scenario {
   const orchestrator = chance('systemd', 35) ? 'systemd' : 'swarm';
   const servers = serverIds.slice(0, pick('servers', [2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 7]));
   const firstHost = pick('first host', servers);
-  const condition = chance('unharmed', 45)
-    ? 'running'
-    : pick('condition', ['rebooted', 'lagging', 'damaged', 'new machine']);
-  const hosts = createHosts(random, servers, firstHost, condition);
-  // A database cannot be recovered once the disks of all its nodes are lost.
-  const hasDatabase = chance('database', 50) && condition !== 'new machine';
+  const condition = chooseCondition(random, servers);
+  const hosts = moveHosts(
+    random,
+    createHosts(random, servers, firstHost, condition),
+    firstHost,
+    condition,
+  );
+  const hasDatabase = chance('database', 50);
+  const keepsQuorum = condition === 'quorum kept';
   return {
     seed,
     orchestrator,
     hosts,
     firstHost,
     condition,
-    declaresFates: condition !== 'new machine' && chance('declared', 50),
+    declaresFates: condition !== 'new machine' && !keepsQuorum && chance('declared', 50),
     hasStartGuard: orchestrator === 'systemd' && chance('guard', 40),
     hasDatabase,
-    replica: hasDatabase && chance('replica', 75) ? createReplica(random, hosts) : null,
-    rejoin: chance('guide', 12) ? 'guide' : 'evidence',
+    hasRepository: hasDatabase && chance('repository', 60),
+    replica:
+      hasDatabase && !keepsQuorum && condition !== 'new machine' && chance('replica', 75)
+        ? createReplica(random, hosts)
+        : null,
+    rejoin: !keepsQuorum && chance('guide', 12) ? 'guide' : 'evidence',
     site: {
       'swarm-delay': pick('swarm delay', ['1', '1', '12', '45']),
       'key-root': pick('key root', ['', '', 'pgedge']),
       'utc-offset': orchestrator === 'systemd' ? pick('zone', ['Z', '+05:30', '-08:00']) : 'Z',
     },
-    faults: createFaults(random, hosts, firstHost),
+    faults: createFaults(random, hosts, firstHost, keepsQuorum),
   };
 }
 
+function chooseCondition(
+  { pick, chance }: Random,
+  servers: readonly string[],
+): Scenario['condition'] {
+  if (servers.length > 2 && chance('quorum kept', 10)) return 'quorum kept';
+  if (chance('unharmed', 45)) return 'running';
+  return pick('condition', ['rebooted', 'lagging', 'damaged', 'new machine']);
+}
+
+/** Moves the whole site, or some of the hosts that were lost. */
+function moveHosts(
+  random: Random,
+  hosts: readonly Host[],
+  firstHost: string,
+  condition: Scenario['condition'],
+): readonly Host[] {
+  if (getAddress(random, 0).endsWith('.com') || !random.chance('moves', 35)) return hosts;
+  const isWholeSite =
+    condition !== 'quorum kept' && condition !== 'lagging' && random.chance('whole site', 50);
+  return hosts.map((host, index) => {
+    const isLost = host.fate !== 'alive' && host.id !== firstHost;
+    if (!isWholeSite && !(isLost && random.chance(`move ${host.id}`, 70))) return host;
+    const newAddress = getAddress(random, index)
+      .replace('10.0.0.', '10.0.7.')
+      .replace('db8::', 'db8:7::');
+    // A survivor that is carried to another site is off meanwhile.
+    const fate = host.fate === 'alive' && host.id !== firstHost ? 'returning' : host.fate;
+    return { ...host, fate, newAddress };
+  });
+}
+
+function getAddress({ pick }: Random, index: number): string {
+  const pattern = pick('addresses', ['10.0.0.#', '10.0.0.#', '2001:db8::#', 'db#.example.com']);
+  return pattern.replace('#', String(index === 0 ? 1 : 9 + index));
+}
+
 function createHosts(
-  { pick, below }: Random,
+  { pick, below, chance }: Random,
   servers: readonly string[],
   firstHost: string,
   condition: Scenario['condition'],
@@ -112,8 +172,15 @@ function createHosts(
       0,
       condition === 'new machine' ? 0 : pick('survivors', [0, mostSurvivors, mostSurvivors]),
     );
+  const casualty = servers.find((id) => id !== firstHost);
   const fateOf = (id: string): Fate => {
+    // A server that "returns" while quorum holds has lost only its etcd data.
+    if (condition === 'quorum kept')
+      return id === casualty
+        ? pick('casualty', ['replaced', 'replaced', 'returning', 'gone'])
+        : 'alive';
     if (id === firstHost || survivors.includes(id)) return 'alive';
+    if (condition === 'new machine' && chance('site lost', 50)) return 'replaced';
     return pick(`fate ${id}`, [
       'returning',
       'returning',
@@ -151,27 +218,31 @@ function createReplica({ pick, below, chance }: Random, hosts: readonly Host[]):
   };
 }
 
+/** While quorum holds, a fault on another server would turn the incident into a quorum loss. */
+const ownFaults = ['kill', 'pause', 'failed-task'] as const;
+const allFaults = [
+  ...ownFaults,
+  'undo',
+  'power-cut',
+  'reboot',
+  'stall',
+  'stall',
+  'return',
+  'return',
+] as const;
+
 function createFaults(
   { pick, below }: Random,
   hosts: readonly Host[],
   firstHost: string,
+  keepsQuorum: boolean,
 ): readonly Fault[] {
   // About as many changes as an undisturbed recovery makes.
-  const changes =
-    55 + 18 * hosts.filter(({ mode, fate }) => mode === 'server' && fate !== 'gone').length;
+  const servers = hosts.filter(({ mode, fate }) => mode === 'server' && fate !== 'gone');
+  const changes = keepsQuorum ? 40 : 55 + 18 * servers.length;
   return (
     Array.from({ length: pick('faults', [1, 2, 3, 3, 4, 5]) }, (_, index): Fault => {
-      const kind = pick(`kind ${index}`, [
-        'kill',
-        'pause',
-        'undo',
-        'power-cut',
-        'reboot',
-        'stall',
-        'stall',
-        'return',
-        'return',
-      ]);
+      const kind = pick(`kind ${index}`, keepsQuorum ? ownFaults : allFaults);
       const candidates = hosts.filter(({ fate }) =>
         kind === 'return' ? fate === 'returning' : fate !== 'gone',
       );
@@ -190,9 +261,10 @@ function createFaults(
 
 /** The inventory of a seed's cluster. `recoveryHost` matters only if it declares the fates. */
 export function createInventory(scenario: Scenario, recoveryHost: string): object {
-  const { pick, chance } = createRandom(scenario.seed);
+  const random = createRandom(scenario.seed);
+  const { pick, chance } = random;
   const { orchestrator, hosts, declaresFates, rejoin } = scenario;
-  const address = pick('addresses', ['10.0.0.#', '10.0.0.#', '2001:db8::#', 'db#.example.com']);
+  const hasMoves = hosts.some(({ newAddress }) => newAddress !== undefined);
   const tls = {
     caCert: '/etc/api/ca.crt',
     clientCert: '/etc/api/client.crt',
@@ -202,12 +274,12 @@ export function createInventory(scenario: Scenario, recoveryHost: string): objec
     cluster: 'acme',
     orchestrator,
     ...(orchestrator === 'swarm' &&
-      chance('stack file', 50) && { swarm: { stackFile: '/root/stack.yaml' } }),
+      (hasMoves || chance('stack file', 50)) && { swarm: { stackFile: '/root/stack.yaml' } }),
     ...(chance('https', 25) && { api: { scheme: 'https', ...tls } }),
     hosts: hosts.map(({ id, mode, fate }, index) => ({
       id,
       mode,
-      addresses: [address.replace('#', String(index === 0 ? 1 : 9 + index))],
+      addresses: [getAddress(random, index)],
       ...(declaresFates && { state: id === recoveryHost ? 'alive' : fate }),
       ...(chance('path', 30) && { dataDirectory: "/srv/pg edge/o'brien" }),
       ...(chance('ports', 25) && { ports: { api: 3100 + index } }),

@@ -6,6 +6,7 @@ import {
   checkQuorumReturned,
   checkRefusal,
   checkSecrets,
+  checkShellErrors,
   checkViolations,
   checkWrites,
   Finding,
@@ -28,7 +29,8 @@ export function simulate(scenario: Scenario, print: (text: string) => void): End
     scenario,
     backup: offsiteBackup,
     recoveryHost: firstHost,
-    agenda: [recoverOn(firstHost)],
+    agenda: [recoverOn(firstHost, getFirstOptions(scenario))],
+    movedOption: {},
   };
   const reportedLosses = new Set<string>();
   const ledger = openLedger(scenario);
@@ -48,6 +50,7 @@ export function simulate(scenario: Scenario, print: (text: string) => void): End
 
     checkViolations(faults.length > 0);
     checkSecrets(result);
+    checkShellErrors(result);
     checkRefusal(result);
     checkVerdict(result);
     updateLedger(ledger, commandLine, result);
@@ -70,20 +73,30 @@ export function simulate(scenario: Scenario, print: (text: string) => void): End
 
   changeWorld('settle_events');
   checkViolations(false);
-  if (ending === 'finished') checkFinished(scenario);
+  if (ending === 'finished') checkFinished(scenario, operator.recoveryHost);
   else checkQuorumReturned(scenario);
   if (ending === 'finished') checkRows(ledger);
   checkWrites(scenario, reportedLosses);
   return ending;
 }
 
-function formatCommand({ scenario, recoveryHost }: Operator, { script, flags }: Command): string {
+/** With quorum, the manual says to name the host that is lost. */
+function getFirstOptions({ condition, hosts }: Scenario): Command['flags'] {
+  const lost = hosts.find(({ fate }) => fate !== 'alive');
+  if (condition !== 'quorum kept' || lost === undefined) return {};
+  return { [lost.fate === 'returning' ? '--reattach' : '--gone']: lost.id };
+}
+
+function formatCommand(
+  { scenario, recoveryHost, movedOption }: Operator,
+  { host, script, flags }: Command,
+): string {
   const path = locateScript(scenario, recoveryHost, script);
   return [
     'bash',
     path,
     script === 'recover.sh' ? '--yes' : '--apply',
-    ...Object.entries(flags).flat(),
+    ...Object.entries({ ...(host !== recoveryHost && movedOption), ...flags }).flat(),
   ].join(' ');
 }
 

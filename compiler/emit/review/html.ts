@@ -1,6 +1,7 @@
 // Renders REVIEW.html: REVIEW.md in one file with the code that it links to, without JavaScript.
 
 import { createHash } from 'node:crypto';
+import { memoize } from '../memoize.ts';
 import { renderHtml } from '../render.ts';
 import { escapeHtml } from '../runbook/inline.ts';
 import { convertMarkdownToHtml } from '../runbook/markdown.ts';
@@ -68,6 +69,17 @@ export function emitReviewHtml(
   });
 }
 
+/** Splits a line into escaped text and, at the odd positions, the words that may be calls. */
+const splitCode = memoize((line) => {
+  const parts = [''];
+  // Quoted text and comments are matched only so that their words are skipped.
+  for (const part of line.split(/((?<![\w$'"{-])[a-z]\w+(?![\w='"-])|'[^']*'|(?<!\S)#.*)/u)) {
+    if (/^\w+$/u.test(part)) parts.push(part, '');
+    else parts.push(`${parts.pop()}${escapeHtml(part)}`);
+  }
+  return parts;
+});
+
 /** Numbers the lines, marks those that are linked to, and links each call to its function. */
 function formatCode(
   { id, section, targets }: Panel,
@@ -79,10 +91,8 @@ function formatCode(
   };
   const formatLine = (text: string, index: number) => {
     const line = section.firstLine + index;
-    // Quoted text and comments are matched only so that their words are skipped.
-    const html = text
-      .split(/((?<![\w$'"{-])[a-z]\w+(?![\w='"-])|'[^']*'|(?<!\S)#.*)/u)
-      .map((part) => (/^\w+$/u.test(part) ? linkCall(part) : escapeHtml(part)))
+    const html = splitCode(text)
+      .map((part, at) => (at % 2 === 0 ? part : linkCall(part)))
       .join('');
     const numbered = `<i>${line}</i>${html}`;
     return targets.has(line) ? `<mark id="${id}-${line}">${numbered}</mark>` : numbered;

@@ -38,10 +38,12 @@ export function locateSections(script: string): Sections {
 /** The code that is a script's own: without its header and constants, which only repeat the inventory. */
 function getMainCode(script: string): string {
   const generated = getGeneratedSection(script);
-  const start = generated.search(/^# ---- main|^(?:#.*\n)*\w+\(\) /mu);
+  const start = generated.search(/^# ---- main|(?<=\n\n)(?:#.*\n)*\w+\(\) /mu);
   return generated.slice(Math.max(0, start)).trimEnd();
 }
 
 export function countLines(text: string): number {
-  return text.replace(/\n$/u, '').split('\n').length;
+  let count = text.endsWith('\n') ? 0 : 1;
+  for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) count += 1;
+  return count;
 }

@@ -35,13 +35,16 @@ export function toAnchor(title: string): string {
 
 const labelledBlank = /([A-Z][\w ,-]*): `(_+)`/u;
 
+/** Marked asks at every token, and the pattern is slow on a long text without a blank. */
+const findBlank = (text: string) => (text.includes('`_') ? labelledBlank.exec(text) : null);
+
 /** Turns "Initials: `____`" into a text field. */
 const blank: TokenizerAndRendererExtension = {
   name: 'blank',
   level: 'inline',
-  start: (text) => labelledBlank.exec(text)?.index,
+  start: (text) => findBlank(text)?.index,
   tokenizer(text) {
-    const match = labelledBlank.exec(text);
+    const match = findBlank(text);
     if (match?.index !== 0) return undefined;
     return { type: 'blank', raw: match[0], label: match[1], size: match[2]?.length };
   },

@@ -98,8 +98,15 @@ export function declareConstants(constants: Constants, used: ReadonlySet<string>
     .join('\n');
 }
 
+/** move_host rewrites the addresses of a host that has moved. */
+function getKeyword(name: string): string {
+  return /^(?:ADDRESS(?:ES_OF)?|NEXT|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|SWARM))$/u.test(name)
+    ? 'declare'
+    : 'readonly';
+}
+
 function declareConstant(name: string, value: Value): string {
-  if (typeof value === 'string') return `readonly ${name}=${sh(value)}`;
+  if (typeof value === 'string') return `${getKeyword(name)} ${name}=${sh(value)}`;
   const declaration = arrayDeclarations.get(value)?.[name] ?? declareArray(name, value);
   arrayDeclarations.set(value, { [name]: declaration });
   return declaration;
@@ -113,6 +120,7 @@ function declareArray(name: string, value: Exclude<Value, string>): string {
     'size' in value
       ? ['-A', [...value].map(([key, item]) => `[${sh(key)}]=${sh(item)}`)]
       : ['-a', value.map(sh)];
-  const oneLine = `readonly ${flag} ${name}=(${items.join(' ')})`;
-  return oneLine.length <= 120 ? oneLine : `readonly ${flag} ${name}=(\n  ${items.join('\n  ')}\n)`;
+  const head = `${getKeyword(name)} ${flag} ${name}`;
+  const oneLine = `${head}=(${items.join(' ')})`;
+  return oneLine.length <= 120 ? oneLine : `${head}=(\n  ${items.join('\n  ')}\n)`;
 }

@@ -4,6 +4,7 @@ import { findReferences, parseFunctions, selectFunctions } from '../../bash/func
 import type { Plan } from '../../plan/ir.ts';
 import { type ChangingFunctions, findChangingFunctions } from '../changes/collect.ts';
 import { memoize } from '../memoize.ts';
+import { joinFunctions } from '../parts.ts';
 import { render } from '../render.ts';
 import type { Templates } from '../templates.ts';
 import { type Constants, declareConstants, getPlanConstants } from './constants.ts';
@@ -33,7 +34,7 @@ const resolverFor = memoize((librarySource) => {
       references.words,
     );
     return {
-      functions: reached.map(({ text }) => text).join('\n\n'),
+      functions: joinFunctions(reached.map(({ name, text }) => ({ name, text }))),
       variables: new Set([references, ...reached].flatMap(({ variables }) => [...variables])),
       changing: findChangingFunctions(reached),
     };

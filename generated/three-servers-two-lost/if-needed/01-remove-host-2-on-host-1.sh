@@ -22,48 +22,50 @@
 #   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
 #   --connect-as USER   the database user for supporting services that have none
 #   --parallel N   update this many databases at a time, instead of 4
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1958   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1960   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2113   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2115   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   announce:  [rarely, if the cluster has kept its quorum]
-#     436   etcdctl put plan-recovery ...
+#     440   etcdctl put plan-recovery ...
 #   drop_membership:  [rarely, if --reattach is given]
-#    2105   docker service update --replicas 0 ... control-plane_host-2
-#    1720 ! etcdctl member remove <the member of host-2>
+#    2260   docker service update --replicas 0 ... control-plane_host-2
+#    1853 ! etcdctl member remove <the member of host-2>
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    1760   etcdctl put plan-recovery/restore/$database
-#    1030   etcdctl put plan-recovery/removed/$database
-#    1666 ! etcdctl user delete instance-<instance>
-#    1917 ! docker service rm <service>  (each one of $database)
-#    1265 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
-#    1245 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#    1915   etcdctl put plan-recovery/restore/$database
+#    1167   etcdctl put plan-recovery/removed/$database
+#    1799 ! etcdctl user delete instance-<instance>
+#    2072 ! docker service rm <service>  (each one of $database)
+#    1405 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
+#    1385 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   remove_database_hosts:
-#    1958   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1960   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1645 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
-#    1891 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    1900   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    1030   etcdctl put plan-recovery/removed/$database
+#    2113   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2115   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1778 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
+#    2046 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2055   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    1167   etcdctl put plan-recovery/removed/$database
 #   revoke_removed_logins:
-#    1666 ! etcdctl user delete instance-<instance>
+#    1799 ! etcdctl user delete instance-<instance>
 #   retire_service:
-#    2105   docker service update --replicas 0 ... control-plane_host-2
+#    2260   docker service update --replicas 0 ... control-plane_host-2
 #   remove_host_entry:
-#    1030   etcdctl put plan-recovery/removed/<database>
-#    1702   etcdctl del plan-recovery/retired/host-2
-#    1704 ! DELETE http://192.168.104.1:3000/v1/hosts/host-2
-#    1720 ! etcdctl member remove <the member of host-2>
+#    1167   etcdctl put plan-recovery/removed/<database>
+#    1835   etcdctl del plan-recovery/retired/host-2
+#    1837 ! DELETE http://192.168.104.1:3000/v1/hosts/host-2
+#    1853 ! etcdctl member remove <the member of host-2>
 #   record_retirement:  [rarely, if --retire is given]
-#    1736   etcdctl put plan-recovery/retired/host-2
+#    1869   etcdctl put plan-recovery/retired/host-2
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -76,20 +78,20 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
 fi
 
 readonly HOST='host-1'
-readonly ADDRESS='192.168.104.1'
+declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
-readonly API_URL='http://192.168.104.1:3000'
-readonly PEER_URL='https://192.168.104.1:2380'
+declare API_URL='http://192.168.104.1:3000'
+declare PEER_URL='https://192.168.104.1:2380'
 readonly -a OTHER_SERVERS=('host-2' 'host-3')
 readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
-readonly NEXT='07-verify-on-host-1.sh, here on host-1; if host-2 comes back, first if-needed/03-join-on-host-2.sh, on host-2 (192.168.104.2)'
+declare NEXT='07-verify-on-host-1.sh, here on host-1; if host-2 comes back, first if-needed/03-join-on-host-2.sh, on host-2 (192.168.104.2)'
 readonly REJOIN_ADVICE='restore the credentials of host-1 from a backup archive'
 readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
-readonly RECOVERY_API='http://192.168.104.1:3000'
-readonly RECOVERY_ETCD='https://192.168.104.1:2379'
+declare RECOVERY_API='http://192.168.104.1:3000'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly STACK='control-plane'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
@@ -99,18 +101,18 @@ readonly DEADLINE_TASK='600'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
-readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
-readonly -A API_URL_OF=(
+declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
   ['host-3']='http://192.168.104.3:3000'
 )
-readonly -A CLIENT_URL_OF=(
+declare -A CLIENT_URL_OF=(
   ['host-1']='https://192.168.104.1:2379'
   ['host-2']='https://192.168.104.2:2379'
   ['host-3']='https://192.168.104.3:2379'
 )
-readonly -A PEER_URL_OF=(
+declare -A PEER_URL_OF=(
   ['host-1']='https://192.168.104.1:2380'
   ['host-2']='https://192.168.104.2:2380'
   ['host-3']='https://192.168.104.3:2380'
@@ -124,6 +126,8 @@ readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE='the database nodes on host-2 are dropped, along with any rows they had not yet replicated.'
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
   ['--incident']='N'
   ['--verbose']=''
   ['--also']='HOST,HOST'
@@ -231,6 +235,7 @@ load_host_entries() {
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  learn_new_addresses
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
@@ -251,6 +256,7 @@ show_changes() {
   local listing change
   listing=$(get_listed_changes "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
@@ -355,9 +361,7 @@ get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 # Prints the lines of get_members that belong to a server.
 get_members_of() {
   local host="$1"
-  local url
-  url=$(get_current_url "${host}" "${PEER_URL_OF["${host}"]}")
-  get_members | awk -v name="${host}" -v url="${url}" \
+  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
@@ -460,13 +464,9 @@ require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then
-    if ! has_address "${OPTIONS[--address]}"; then
-      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
-    fi
-  elif ! has_address "${ADDRESS}"; then
+  if ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
   fi
   require_machine_id
 }
@@ -530,8 +530,10 @@ get_revision_from_peer() {
 #   unknown                   a port is open, but there is no usable answer
 probe_server() {
   local host="$1"
-  local address api_url client_url peer_url listening
-  for address in ${ADDRESSES_OF["${host}"]}; do
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
@@ -594,6 +596,17 @@ get_ip_addresses() {
   fi
 }
 
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_family() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
 has_address() {
   local address="$1"
   local ip_address route
@@ -635,36 +648,125 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
-is_ip_address() {
-  local address="$1"
-  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
-  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
-}
-
-# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
-get_new_address() {
-  local host="$1"
-  local former="${ADDRESSES_OF["${host}"]:-}" current address
-  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
-    echo "${OPTIONS[--address]}"
-    return
-  fi
-  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
-    return 0
-  fi
-  current=$(get_host_field "${host}" '.peer_addresses[]?')
-  for address in ${current}; do
-    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
   done
-  echo "${current%%$'\n'*}"
+  RECORDED_MOVES=''
+  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
 }
 
-# Prints one of a host's URLs from the inventory, at the address that the host has now.
-get_current_url() {
-  local host="$1" url="$2"
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_API RECOVERY_ETCD RECOVERY_SWARM); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
   local address
-  address=$(get_new_address "${host}")
-  if [[ -n "${address}" ]]; then get_url_at "${url}" "${address}"; else echo "${url}"; fi
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -697,8 +799,10 @@ set_option() {
       ;;
     *,*) # a list, which may also be given by repeating the flag
       pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -870,6 +974,13 @@ with_timeout() {
   return "${status}"
 }
 
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
 # Leaves the last state in LAST_STATE.
 poll_until() {
@@ -968,6 +1079,32 @@ require_base_tools() {
   fi
 }
 
+# Prints NODE, the number that pgBackRest gives the repository, whether this host has an instance of the node, and the
+# repository's endpoint or its path on the host.
+list_repositories() {
+  local entry="$1"
+  jq -r --arg host "${HOST}" '.spec as $spec | $spec.nodes[] as $node
+    | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
+    | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
+    | (if .type | IN("posix", "cifs") | not then
+         "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
+       else (.base_path // "/") as $path
+         | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
+         | max_by(.destination_path | length)
+         | if . == null then $path else .host_path + $path[(.destination_path | length):] end
+       end) as $place
+    | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' <<<"${entry}"
+}
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
   api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
@@ -1009,7 +1146,7 @@ get_database_tasks() {
 # Prints what earlier scripts recorded about a database, or an empty record:
 #   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
 #   voters          the etcd members at the last update, which are the only ones in patroni.yaml
-#   moved           the servers whose new addresses that update has put into patroni.yaml
+#   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded
 #   first_backups   the nodes that have a new backup repository, and no backup in it yet
 #   deleted         the complete spec of a database that had no node left, from the moment its deletion began
@@ -1195,6 +1332,9 @@ require_consent_to_delete() {
     if is_being_deleted "${database}"; then continue; fi
     if has_backup_repository "${database}"; then
       restorable+="${restorable:+,}${database}"
+      if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+        require_reachable_repository "${database}"
+      fi
     elif is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
       die 78 "database ${database} has no backup repository" "name it with --delete-database, not --restore-database"
     else
@@ -1295,13 +1435,6 @@ get_progress_query() {
     LEFT JOIN applied a ON a.roident = n.node_id"
 }
 
-# A single timeout must not lead to the advice to accept divergence.
-query_with_retry() {
-  local result
-  result=$(query_instance "$@" 2>/dev/null) || result=$(query_instance "$@") || return
-  printf '%s\n' "${result}"
-}
-
 # Prints {node, progress} for each given node. The progress is null if the node could not be queried.
 get_survivor_progress() {
   local database="$1" database_file="$2" nodes=("${@:3}")
@@ -1313,7 +1446,7 @@ get_survivor_progress() {
       'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
     if [[ -z "${primary}" ]]; then
       progress='null'
-    elif ! progress=$(query_with_retry "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
+    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
       warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
       progress='null'
     fi
@@ -1437,7 +1570,7 @@ probe_lost_host() {
   local api_url="${API_URL_OF["${host}"]:-${API_URL}}" addresses address url listening state
   local -a endpoints=()
   addresses="${ADDRESSES_OF["${host}"]:-$(get_host_field "${host}" '.peer_addresses[]?')}"
-  addresses+=" $(get_new_address "${host}")"
+  addresses+=" ${FORMER_ADDRESS_OF["${host}"]:-}"
   for address in ${addresses}; do
     for url in "${api_url}" "${PEER_URL_OF["${host}"]:-${PEER_URL}}" ${CLIENT_URL_OF["${host}"]:-}; do
       endpoints+=("$(get_url_at "${url}" "${address}")")
@@ -1742,6 +1875,28 @@ has_backup_repository() {
   local directory
   directory=$(get_database_directory "${database}")
   jq -e '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json" >/dev/null
+}
+
+# Refuses if the one repository that all nodes use is out of this host's reach. Only pgBackRest, which runs inside an
+# instance, can tell more, and only the database's own hosts need to reach it at all.
+require_reachable_repository() {
+  local database="$1"
+  local directory request repositories place
+  directory=$(get_database_directory "${database}")
+  request=$(<"${directory}/request.json")
+  if jq -e 'any(.. | objects; .custom_options)' <<<"${request}" >/dev/null; then return 0; fi # they can change the place
+  repositories=$(list_repositories "${request}")
+  place=$(jq -Rnr '[inputs | capture("^[^ ]+ 1 (?<is_local>[a-z]+) (?<place>.*)")]
+    | select(any(.is_local == "true")) | map(.place) | unique | select(length == 1)[0]' <<<"${repositories}")
+  if [[ "${place}" =~ ^//([^/:]+[.][^/:]+)(:[0-9]+)? ]]; then
+    is_listening "${BASH_REMATCH[1]}${BASH_REMATCH[2]:-:443}" 10 && return 0
+  elif [[ "${place}" == /[!/]* ]]; then
+    is_responding "${place}" && [[ -d "${place}/databases/${database}" ]] && return 0
+  else
+    return 0
+  fi
+  die 69 "${HOST} cannot reach the backups of database ${database} at ${place#//}" \
+    'mount that directory or correct the network, then run this script again'
 }
 
 # Stores what the restoration needs in etcd, under plan-recovery/restore/DATABASE, until the database is back:
@@ -2236,6 +2391,7 @@ main() {
   require_commands flock
   enter_data_dir
   use_bundled_tools
+  load_new_addresses .
   preflight
 
   if is_dry_run; then
@@ -2245,6 +2401,7 @@ main() {
     exit 3
   fi
   start_log "$*"
+  record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
   info "Done. Next: ${NEXT}"

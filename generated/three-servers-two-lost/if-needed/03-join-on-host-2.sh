@@ -8,36 +8,38 @@
 #
 # Options:
 #   --apply   make the changes
-#   --address ADDRESS   this machine's IP address, if it replaces a server that had another
 #   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:
-#    1207 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm]
-#    1209   POST http://docker/swarm/join  (on Docker's socket)
+#    1316   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    1390 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    1298   POST http://docker/swarm/join  (on Docker's socket)
 #   pin_service_here:
-#    1294   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    1297 ! docker node demote <old node>
-#    1299 ! docker node rm --force <old node>
+#    1439   docker service update ... --constraint-add node.id==<node> control-plane_host-2
+#    1442 ! docker node demote <old node>
+#    1444 ! docker node rm --force <old node>
 #   stop_service:
-#    1427   docker service scale control-plane_host-2=0
-#    1449   docker kill <container>  (of control-plane_host-2)
+#    1572   docker service scale control-plane_host-2=0
+#    1594   docker kill <container>  (of control-plane_host-2)
 #   clear_server:
-#     458   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
-#     406   mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
+#     459   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
+#     409   mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
 #   set_old_instances_aside:  [rarely, if a removed host joins with its old disk]
-#    1022   mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...
-#   apply_new_address:  [rarely, if --address is given]
-#    1245   docker service update --env-add PGEDGE_PEER_ADDRESSES=<new address> ... control-plane_host-2
+#    1107   mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...
+#   apply_new_address:  [rarely, if this host has moved]
+#    1371   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
 #   start_service:
-#    1455   docker service update --replicas 1 ... control-plane_host-2
+#    1600   docker service update --replicas 1 ... control-plane_host-2
 #   join_cluster:
 #     513   POST <the API of the joining host>/v1/cluster/join
 
@@ -52,21 +54,21 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
 fi
 
 readonly HOST='host-2'
-readonly ADDRESS='192.168.104.2'
+declare ADDRESS='192.168.104.2'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-2'
-readonly API_URL='http://192.168.104.2:3000'
-readonly CLIENT_URL='https://192.168.104.2:2379'
-readonly PEER_URL='https://192.168.104.2:2380'
+declare API_URL='http://192.168.104.2:3000'
+declare CLIENT_URL='https://192.168.104.2:2379'
+declare PEER_URL='https://192.168.104.2:2380'
 readonly UNDO_SCRIPT='undo/undo-on-host-2.sh'
-readonly NEXT='07-verify-on-host-1.sh, on host-1 (192.168.104.1)'
+declare NEXT='07-verify-on-host-1.sh, on host-1 (192.168.104.1)'
 readonly REJOIN_ADVICE='run on host-1: bash recover.sh --gone host-2; then on host-2: bash recover.sh'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
-readonly RECOVERY_API='http://192.168.104.1:3000'
-readonly RECOVERY_ETCD='https://192.168.104.1:2379'
-readonly RECOVERY_SWARM='192.168.104.1:2377'
+declare RECOVERY_API='http://192.168.104.1:3000'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
+declare RECOVERY_SWARM='192.168.104.1:2377'
 readonly DOCKER_SOCKET='/var/run/docker.sock'
 readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
@@ -75,16 +77,15 @@ readonly DEADLINE_API='180'
 readonly DEADLINE_FRESH='90'
 readonly DEADLINE_JOIN='600'
 readonly -a API_TLS=()
-readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
-readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
-readonly -A API_URL_OF=(
+declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
   ['host-3']='http://192.168.104.3:3000'
 )
-readonly -A PEER_URL_OF=(
+declare -A PEER_URL_OF=(
   ['host-1']='https://192.168.104.1:2380'
   ['host-2']='https://192.168.104.2:2380'
   ['host-3']='https://192.168.104.3:2380'
@@ -93,9 +94,10 @@ readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
   ['--incident']='N'
   ['--verbose']=''
-  ['--address']='ADDRESS'
   ['--swarm-token-file']='FILE'
 )
 
@@ -107,7 +109,6 @@ preflight() {
   require_api_certificates
   load_host_entries
   require_free_address
-  OWN_API=$(get_current_url "${HOST}" "${API_URL}")
   select_run_to_join
   if has_joined "${HOST}" "${API_URL}"; then
     if ! has_marker cleared; then exit_already_done; fi
@@ -126,15 +127,16 @@ preflight() {
 apply() {
   if ! is_registered "${HOST}"; then
     if [[ "${SWARM_MEMBERSHIP}" != 'member' ]]; then step "6.1a Join the Swarm of ${RECOVERY_HOST}" join_swarm; fi
+    step "6.1a Check that this machine can get the image of ${SERVICE}" require_service_image
     step "6.1a Pin ${SERVICE} to this node" pin_service_here
     step "6.1a Stop ${SERVICE}" stop_service
     step "6.1b Move any old data and credentials to ${DATA_DIR}/${RUN_DIR}/before" clear_server
     # Rarely: a removed host joins with its old disk
     step '6.1b Set any old database instances aside' set_old_instances_aside
-    # Rarely: --address is given
-    if [[ -n "${OPTIONS[--address]:-}" ]]; then step "6.1c Give ${SERVICE} its new address" apply_new_address; fi
+    # Rarely: this host has moved
+    if is_relocating; then step "6.1c Give ${SERVICE} the address ${ADDRESS}" apply_new_address; fi
     step "6.1c Start ${SERVICE}" start_service
-    step "6.1d, 6.1e Join the cluster through ${RECOVERY_API}" join_cluster "${OWN_API}"
+    step "6.1d, 6.1e Join the cluster through ${RECOVERY_API}" join_cluster "${API_URL}"
   fi
   step "6.1f Verify that ${HOST} is a healthy voting member" verify_join
 }
@@ -144,7 +146,7 @@ require_no_join_in_progress() {
   local voters
   if ! is_data_set_aside || [[ ! -d etcd/member/wal ]]; then return; fi
   load_credentials "${DATA_DIR}" || true # the certificates are enough
-  if ! voters=$(get_known_voters 'https://192.168.104.1:2380'); then
+  if ! voters=$(get_known_voters "${PEER_URL_OF["${RECOVERY_HOST}"]}"); then
     die 75 "could not tell whether ${HOST} is already a voting member" 'run this script again in a minute'
   elif is_listed "${HOST}" "${voters}"; then
     die 75 "${HOST} is already a voting member, and is still registering" 'run this script again in a minute'
@@ -154,7 +156,7 @@ require_no_join_in_progress() {
 # The restored cluster has no entry for this host, so any cluster that it serves is the old one.
 report_own_old_cluster() {
   local state
-  state=$(probe_api "${OWN_API}" 2)
+  state=$(probe_api "${API_URL}" 2)
   if [[ "${state}" == 'serving' ]]; then report_split_brain "${HOST}"; fi
 }
 
@@ -219,6 +221,7 @@ load_host_entries() {
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  learn_new_addresses
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
@@ -246,7 +249,7 @@ wait_for_healthy_hosts() {
 # must also answer itself, or have reported since the given Unix time.
 probe_hosts() {
   local since="$1"
-  local statuses host state updated_at reported api_url api_state
+  local statuses host state updated_at reported api_state
   statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
   for host in "${@:2}"; do
     read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
@@ -255,8 +258,7 @@ probe_hosts() {
       return
     fi
     if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
-    api_url=$(get_current_url "${host}" "${API_URL_OF["${host}"]:-}")
-    api_state=$(probe_api "${api_url}" 2)
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
     if [[ "${api_state}" != 'serving' ]]; then
       echo "${host} has not reported since ${updated_at}"
       return
@@ -294,6 +296,7 @@ show_changes() {
   local listing change
   listing=$(get_listed_changes "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
@@ -431,9 +434,7 @@ get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 # Prints the lines of get_members that belong to a server.
 get_members_of() {
   local host="$1"
-  local url
-  url=$(get_current_url "${host}" "${PEER_URL_OF["${host}"]}")
-  get_members | awk -v name="${host}" -v url="${url}" \
+  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
@@ -481,7 +482,6 @@ has_joined() {
   local state api_state
   state=$(get_host_field "${host}" .status.state)
   if [[ "${state}" != 'healthy' ]]; then return 1; fi
-  api_url=$(get_current_url "${host}" "${api_url}")
   api_state=$(probe_api "${api_url}")
   [[ "${api_state}" == 'serving' ]]
 }
@@ -555,13 +555,9 @@ require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then
-    if ! has_address "${OPTIONS[--address]}"; then
-      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
-    fi
-  elif ! has_address "${ADDRESS}"; then
+  if ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
   fi
   require_machine_id
 }
@@ -606,6 +602,17 @@ get_ip_addresses() {
   fi
 }
 
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_family() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
 has_address() {
   local address="$1"
   local ip_address route
@@ -615,13 +622,6 @@ has_address() {
   return 1
 }
 
-# Prints a URL with another address in it.
-get_url_at() {
-  local url="$1" address="$2"
-  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
-  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
-}
-
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
   local seconds="$1"
@@ -629,53 +629,125 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
-is_ip_address() {
-  local address="$1"
-  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
-  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
-}
-
-# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
-get_new_address() {
-  local host="$1"
-  local former="${ADDRESSES_OF["${host}"]:-}" current address
-  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
-    echo "${OPTIONS[--address]}"
-    return
-  fi
-  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
-    return 0
-  fi
-  current=$(get_host_field "${host}" '.peer_addresses[]?')
-  for address in ${current}; do
-    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
   done
-  echo "${current%%$'\n'*}"
+  RECORDED_MOVES=''
+  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
 }
 
-# Prints one of a host's URLs from the inventory, at the address that the host has now.
-get_current_url() {
-  local host="$1" url="$2"
-  local address
-  address=$(get_new_address "${host}")
-  if [[ -n "${address}" ]]; then get_url_at "${url}" "${address}"; else echo "${url}"; fi
-}
-
-require_free_address() {
-  local address="${OPTIONS[--address]:-}"
-  local host used
-  if [[ -z "${address}" ]]; then return 0; fi
-  if ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "give one of this machine's: ip -o address"
-  elif ! is_ip_address "${ADDRESS}"; then
-    die 64 "the inventory knows ${HOST} by its name, ${ADDRESS}" 'point that name at this machine, and leave out --address'
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  for host in "${HOSTS[@]}" ${REGISTERED_HOSTS}; do
-    used="${ADDRESSES_OF["${host}"]:-} $(get_host_field "${host}" '.peer_addresses[]?')"
-    if [[ "${host}" != "${HOST}" ]] && is_listed "${address}" "${used}"; then
-      die 78 "${address} belongs to ${host}" "give this machine an address of its own"
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
     fi
   done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_API RECOVERY_ETCD RECOVERY_SWARM); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -708,8 +780,10 @@ set_option() {
       ;;
     *,*) # a list, which may also be given by repeating the flag
       pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -754,6 +828,17 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
+}
+
+# Another host may have moved to this address, or have been added at it.
+require_free_address() {
+  local owner
+  if ! has_moved "${HOST}"; then return 0; fi
+  owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
+    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
+  if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
+    die 78 "${ADDRESS} is the address of ${owner}" "give ${HOST} an address of its own"
+  fi
 }
 
 # Markers are entries of RUN_DIR that record how far a recovery has come on this host:
@@ -1152,6 +1237,8 @@ probe_swarm_membership() {
   known_managers=$(get_docker_info '.Swarm.RemoteManagers[]?.NodeID')
   if [[ "${node_state}" == 'inactive' ]]; then
     echo none
+  elif has_stale_swarm_address; then
+    echo foreign
   elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
     get_docker_info '"member \(.Swarm.NodeID)"'
   elif has_foreign_swarm_certificate; then
@@ -1198,14 +1285,16 @@ require_swarm_token() {
 join_swarm() {
   local address='' # Docker then advertises the address from which it reaches the manager
   if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then
-    address="${OPTIONS[--address]:-$(get_advertise_address)}"
+    address=$(get_advertise_address)
   fi
   jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
     '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
     <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
-  # Rarely: this machine is in another Swarm
-  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
-  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker_retry swarm leave --force; fi
+  # Rarely: this machine is in another Swarm, or has moved
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
+    resign_as_manager
+    leave_swarm
+  fi
   # Change: POST http://docker/swarm/join (on Docker's socket)
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
@@ -1215,9 +1304,42 @@ join_swarm() {
   fi
 }
 
+# A machine that has moved may have become a manager next to the recovery host again, and its quorum would miss it.
+resign_as_manager() {
+  local node state
+  is_relocating || return 0
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  state=$(probe_manager_role)
+  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node); fi
+  if [[ "${state}" != 'ready' ]]; then return 0; fi
+  # Change: docker node demote <this node>
+  run docker_retry node demote "${node}"
+  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' other probe_manager_role
+}
+
+probe_manager_role() {
+  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end' \
+    || echo unknown
+} 2>/dev/null
+
+# Only a manager can read the service, so a new machine cannot check this before it has joined the Swarm.
+require_service_image() {
+  local image
+  wait_to_become_manager
+  image=$(get_service_spec "${SERVICE}" .TaskTemplate.ContainerSpec.Image)
+  if has_image "${image}" || has_image "${image%@*}" || is_in_registry "${image}"; then return 0; fi
+  die 75 "the image ${image} is not on this machine, and no registry serves it without a login" \
+    "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
+}
+
+wait_to_become_manager() {
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
+}
+
 pin_service_here() {
   local node
-  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
+  wait_to_become_manager
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
   pin_service "${SERVICE}" "${node}"
@@ -1230,20 +1352,43 @@ probe_recovery_node() {
   docker_once node inspect "${node}" | jq -ner 'input[0].Status.State | strings' || echo unknown
 } 2>/dev/null
 
+apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
+
 # The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
-apply_new_address() {
-  local address="${OPTIONS[--address]}"
+set_service_address() {
+  local host="$1" service="$2"
   local settings setting
   local -a changes=()
-  settings=$(get_service_spec "${SERVICE}" '.TaskTemplate.ContainerSpec.Env[]?' \
-    | jq -Rnr --arg former "${ADDRESS}" --arg address "${address}" '
-      [inputs | capture("^(?<key>PGEDGE_(PEER|CLIENT)_ADDRESSES)=(?<value>.*)")] | from_entries
-      | map_values(. / "," | map(if . == $former then $address else . end))
-      | .PGEDGE_PEER_ADDRESSES |= [$address] + ((. // []) - [$address])
-      | to_entries[] | "\(.key)=\(.value | join(","))"')
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
+    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
+      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+        | from_entries) as $old
+      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+      | .PGEDGE_PEER_ADDRESSES //= [$address]
+      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
+  if [[ -z "${settings}" ]]; then return 0; fi
   for setting in ${settings}; do changes+=(--env-add "${setting}"); done
-  # Change: docker service update --env-add PGEDGE_PEER_ADDRESSES=<new address> ... ${SERVICE}
-  run docker_retry service update --detach "${changes[@]}" "${SERVICE}"
+  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
+  run docker_retry service update --detach "${changes[@]}" "${service}"
+}
+
+# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
+has_stale_swarm_address() {
+  local address docker_root
+  is_relocating || return 1
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir)
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || return 1
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! has_address "${address}"
+} 2>/dev/null
+
+leave_swarm() {
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
+  run docker_retry swarm leave --force
 }
 
 list_instance_directories() {
@@ -1455,6 +1600,17 @@ kill_containers() {
 # Change: docker service update --replicas 1 ... ${SERVICE}
 start_service() { release_service "${SERVICE}" --replicas 1; }
 
+has_image() {
+  local image="$1"
+  docker_once image inspect "${image}" >/dev/null 2>&1
+}
+
+# The daemon asks, because it has the proxy and the registry settings that a pull would use.
+is_in_registry() {
+  local image="$1"
+  http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
+}
+
 # ---- runtime: the same in every script
 
 # Announces a step and calls its function. A dry run only lists it, with its changes.
@@ -1568,6 +1724,7 @@ main() {
   require_commands flock
   enter_data_dir
   use_bundled_tools
+  load_new_addresses .
   preflight
 
   if is_dry_run; then
@@ -1577,6 +1734,7 @@ main() {
     exit 3
   fi
   start_log "$*"
+  record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
   info "Done. Next: ${NEXT}"

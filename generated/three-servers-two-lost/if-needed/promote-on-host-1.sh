@@ -13,39 +13,41 @@
 #   --apply   make the changes
 #   --promote NAME,NAME   promote these databases without waiting for absent instances, or promote these instances
 #   --also HOST,HOST   other hosts that are permanently lost
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1113   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1115   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1287   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1289   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   promote_held_nodes:
-#     670   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#     672   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#     675   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#     677   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    1173   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    1199   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1052   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1054   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#     996   etcdctl user grant-role instance-<instance> ...
-#     998   etcdctl del plan-recovery/quarantine/<instance>
-#    1113   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1115   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#     857   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#     707   etcdctl del plan-recovery/holds/<node>
-#     938   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#     940   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    1186   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#     938   etcdctl put plan-recovery/quarantine/<instance> ...
-#     940   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#     694 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#     842   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#     844   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#     847   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#     849   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    1347   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    1373   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1226   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1228   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1170   etcdctl user grant-role instance-<instance> ...
+#    1172   etcdctl del plan-recovery/quarantine/<instance>
+#    1287   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1289   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1029   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#     879   etcdctl del plan-recovery/holds/<node>
+#    1110   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1112   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    1360   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1110   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1112   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#     866 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -58,20 +60,26 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
 fi
 
 readonly HOST='host-1'
-readonly ADDRESS='192.168.104.1'
+declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
-readonly NEXT='continue with bash recover.sh'
+declare NEXT='continue with bash recover.sh'
 readonly RECOVERY_HOST='host-1'
-readonly RECOVERY_ETCD='https://192.168.104.1:2379'
+declare RECOVERY_API='http://192.168.104.1:3000'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
 readonly DEADLINE_FRESH='90'
+readonly -a API_TLS=()
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly GONE_HOSTS=''
+declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE='a promoted instance accepts writes. Commits that only another one has can then only be copied by hand.'
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
   ['--incident']='N'
   ['--verbose']=''
   ['--promote']='NAME,NAME'
@@ -87,6 +95,7 @@ preflight() {
   if ! is_listening "${RECOVERY_ETCD}"; then
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "on ${RECOVERY_HOST}, run bash recover.sh"
   fi
+  if HOST_ENTRIES=$(get_host_entries); then learn_new_addresses; fi
   require_known_names
   work=$(list_promotion_work)
   if [[ -z "${work}" ]]; then exit_already_done; fi
@@ -137,12 +146,28 @@ require_no_held_nodes() {
 
 # ---- functions
 
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_get /v1/hosts | jq -nce 'input.hosts | arrays' 2>/dev/null; }
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
   listing=$(get_listed_changes "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
@@ -217,6 +242,15 @@ get_existing_parent() {
   printf '%s\n' "${path:-/}"
 }
 
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  sync -- "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  sync -- "${path%/*}"
+}
+
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -268,13 +302,9 @@ require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then
-    if ! has_address "${OPTIONS[--address]}"; then
-      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
-    fi
-  elif ! has_address "${ADDRESS}"; then
+  if ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
   fi
   require_machine_id
 }
@@ -301,6 +331,17 @@ get_ip_addresses() {
   fi
 }
 
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_family() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
 has_address() {
   local address="$1"
   local ip_address route
@@ -316,6 +357,131 @@ is_listening() {
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
   timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+}
+
+# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+http_request() {
+  local seconds="$1"
+  with_timeout "$((seconds + 3))" \
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  RECORDED_MOVES=''
+  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_API RECOVERY_ETCD RECOVERY_SWARM); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -348,8 +514,10 @@ set_option() {
       ;;
     *,*) # a list, which may also be given by repeating the flag
       pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -418,6 +586,13 @@ with_timeout() {
   wait "$!" || status=$?
   if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
   return "${status}"
+}
+
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
@@ -539,19 +714,16 @@ die_unreadable() {
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
 
-# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
-read_etcd() {
-  local output
-  output=$("$@" 2>/dev/null) || output=$("$@") \
-    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
-  printf '%s\n' "${output}"
-}
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'; }
 
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(read_etcd get_key_root) || return
-  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable
+  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -559,7 +731,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }
@@ -725,7 +897,7 @@ get_held_node() {
   local scope="$1"
   local name record
   name=$(get_hold_name)
-  record=$(read_etcd etcdctl_timed get --print-value-only "plan-recovery/holds/${scope}") || return
+  record=$(read_etcd get --print-value-only "plan-recovery/holds/${scope}") || return
   get_replicated_nodes | jq -c --arg scope "${scope}" --arg name "${name}" --argjson record "${record:-null}" \
     'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
 }
@@ -852,7 +1024,7 @@ settle_hold() {
   outcome=$(jq -r .outcome <<<"${verdict}")
   if [[ "${outcome}" == 'released' ]]; then
     name=$(get_hold_name)
-    leader=$(read_etcd etcdctl_timed get --print-value-only "/patroni/${scope}/leader")
+    leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
     # Rarely: a held node has been removed from its database
     # Change: etcdctl del /patroni/<node>/leader
     if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
@@ -944,8 +1116,8 @@ quarantine_instance() {
 get_etcd_roles() {
   local user="$1"
   local users
-  users=$(read_etcd etcdctl_timed user list) || return
-  if is_listed "${user}" "${users}"; then read_etcd etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+  users=$(read_etcd user list) || return
+  if is_listed "${user}" "${users}"; then read_etcd user get -w json "${user}" | jq -r '.roles[]?'; fi
 }
 
 # A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.
@@ -986,8 +1158,10 @@ readmit_instances() {
     id=$(jq -r .id <<<"${instance}")
     database=$(jq -r .database <<<"${instance}")
     directory=$(get_instance_directory "${database}" "${id}") || die_unreadable "${database}"
-    if [[ ! -d "${directory}" ]]; then
-      warn "${id} stays out of ${database}, because ${directory} is missing. Mount it, then run bash recover.sh again"
+    # An empty mount point must not pass for an instance without data.
+    if [[ ! -d "${directory}/pgdata" ]] && ! compgen -G "${directory}/pgdata.set-aside-*" >/dev/null; then
+      warn "${id} stays out of ${database}, because ${directory}/pgdata is missing. Mount its disk or, if that is lost \
+for good, create the empty directory. Then run bash recover.sh again"
       continue
     fi
     verdict=$(probe_own_commits "${instance}" "${directory}")
@@ -1357,6 +1531,7 @@ main() {
   require_commands flock
   enter_data_dir
   use_bundled_tools
+  load_new_addresses .
   preflight
 
   if is_dry_run; then
@@ -1366,6 +1541,7 @@ main() {
     exit 3
   fi
   start_log "$*"
+  record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
   info "Done. Next: ${NEXT}"

@@ -18,35 +18,37 @@
 #   --connect-as USER   the database user for supporting services that have none
 #   --parallel N   update this many databases at a time, instead of 4
 #   --no-verification   leave the verification to phase 8
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane.
+# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   rebuild_database:
-#    2234   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2236   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    1791 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2099 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2108   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#     765   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1599 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2099 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2108   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#     765   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
-#     765   etcdctl put plan-recovery/removed/$database
-#    1626   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2099 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2108   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    1947   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
+#    2344   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2346   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    1900 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2209 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2218   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#     882   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
+#    1708 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2209 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2218   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#     882   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
+#     882   etcdctl put plan-recovery/removed/$database
+#    1735   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2209 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2218   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2057   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
 #   verify_databases:
-#    2234   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2236   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1891   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2344   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2346   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2001   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -59,17 +61,17 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
 fi
 
 readonly HOST='host-1'
-readonly ADDRESS='192.168.104.1'
+declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
-readonly API_URL='http://192.168.104.1:3000'
-readonly PEER_URL='https://192.168.104.1:2380'
-readonly NEXT='resume writes, and run bash recover.sh to verify again'
+declare API_URL='http://192.168.104.1:3000'
+declare PEER_URL='https://192.168.104.1:2380'
+declare NEXT='resume writes, and run bash recover.sh to verify again'
 readonly REJOIN_ADVICE='run on host-1: bash recover.sh --gone host-3; then on host-3: bash recover.sh'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
-readonly RECOVERY_API='http://192.168.104.1:3000'
-readonly RECOVERY_ETCD='https://192.168.104.1:2379'
+declare RECOVERY_API='http://192.168.104.1:3000'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
 readonly DEADLINE_API='180'
@@ -77,18 +79,18 @@ readonly DEADLINE_FRESH='90'
 readonly DEADLINE_TASK='600'
 readonly -a API_TLS=()
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
-readonly -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
-readonly -A API_URL_OF=(
+declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
   ['host-3']='http://192.168.104.3:3000'
 )
-readonly -A CLIENT_URL_OF=(
+declare -A CLIENT_URL_OF=(
   ['host-1']='https://192.168.104.1:2379'
   ['host-2']='https://192.168.104.2:2379'
   ['host-3']='https://192.168.104.3:2379'
 )
-readonly -A PEER_URL_OF=(
+declare -A PEER_URL_OF=(
   ['host-1']='https://192.168.104.1:2380'
   ['host-2']='https://192.168.104.2:2380'
   ['host-3']='https://192.168.104.3:2380'
@@ -97,6 +99,8 @@ readonly -a BUNDLED_TOOLS=()
 readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
   ['--incident']='N'
   ['--verbose']=''
   ['--all']=''
@@ -118,9 +122,10 @@ preflight() {
   require_restored_cluster
   require_host_joined 'host-3'
   load_databases
-  MOVED_SERVERS=$(list_moved_servers)
+  MOVES=$(list_moves)
   select_databases
-  if [[ -n "${OPTIONS[--all]:-}" ]]; then candidates="${REGISTERED_HOSTS}"; fi
+  # A host that left its databases with --also is still registered, but has not joined again.
+  if [[ -n "${OPTIONS[--all]:-}" ]]; then candidates=$(list_hosts_up); fi
   plan_additions "${candidates}"
   if ((${#ADDITIONS[@]} + ${#RESTORATIONS[@]} == 0)); then exit_already_done; fi
   require_paused_writes
@@ -172,6 +177,7 @@ load_host_entries() {
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  learn_new_addresses
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
@@ -187,6 +193,7 @@ show_changes() {
   local listing change
   listing=$(get_listed_changes "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
@@ -261,6 +268,15 @@ get_existing_parent() {
   printf '%s\n' "${path:-/}"
 }
 
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  sync -- "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  sync -- "${path%/*}"
+}
+
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -327,13 +343,9 @@ require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then
-    if ! has_address "${OPTIONS[--address]}"; then
-      die 78 "this machine does not have the address ${OPTIONS[--address]}" "give one of its own: ip -o address"
-    fi
-  elif ! has_address "${ADDRESS}"; then
+  if ! has_address "${ADDRESS}"; then
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed: ip address add ${ADDRESS}/PREFIX dev INTERFACE"
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
   fi
   require_machine_id
 }
@@ -358,6 +370,17 @@ get_ip_addresses() {
   else
     with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
   fi
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_family() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
 has_address() {
@@ -401,37 +424,122 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
-is_ip_address() {
-  local address="$1"
-  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
-  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  RECORDED_MOVES=''
+  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
 }
 
-# Prints the address that a server has moved to, or nothing. A host name follows its host by itself.
-get_new_address() {
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_API RECOVERY_ETCD RECOVERY_SWARM); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
   local host="$1"
-  local former="${ADDRESSES_OF["${host}"]:-}" current address
-  if [[ "${host}" == "${HOST}" && -n "${OPTIONS[--address]:-}" ]]; then
-    echo "${OPTIONS[--address]}"
-    return
-  fi
-  if [[ ! -v HOST_ENTRIES ]] || ! is_one_of "${host}" "${SERVERS[@]}" || ! is_ip_address "${former%% *}"; then
-    return 0
-  fi
-  current=$(get_host_field "${host}" '.peer_addresses[]?')
-  for address in ${current}; do
-    if is_listed "${address}" "${former}" || ! is_ip_address "${address}"; then return 0; fi
-  done
-  echo "${current%%$'\n'*}"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each server that has moved.
-list_moved_servers() {
-  local host address
-  for host in "${SERVERS[@]}"; do
-    address=$(get_new_address "${host}")
-    if [[ -n "${address}" ]]; then echo "${host} ${ADDRESSES_OF["${host}"]%% *} ${address}"; fi
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
   done
+  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -464,8 +572,10 @@ set_option() {
       ;;
     *,*) # a list, which may also be given by repeating the flag
       pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -582,6 +692,13 @@ with_timeout() {
   wait "$!" || status=$?
   if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
   return "${status}"
+}
+
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
@@ -744,7 +861,7 @@ list_stopped_instances() {
 # Prints what earlier scripts recorded about a database, or an empty record:
 #   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
 #   voters          the etcd members at the last update, which are the only ones in patroni.yaml
-#   moved           the servers whose new addresses that update has put into patroni.yaml
+#   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded
 #   first_backups   the nodes that have a new backup repository, and no backup in it yet
 #   deleted         the complete spec of a database that had no node left, from the moment its deletion began
@@ -1064,19 +1181,16 @@ print_deletion_commands() {
   info "Only if database ${database} was deleted after the backup, run: bash recover.sh --delete-database ${database}"
 }
 
-# Prints the output of a function that reads etcd. One timeout on a busy host is no reason to stop.
-read_etcd() {
-  local output
-  output=$("$@" 2>/dev/null) || output=$("$@") \
-    || die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'
-  printf '%s\n' "${output}"
-}
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'; }
 
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(read_etcd get_key_root) || return
-  values=$(read_etcd etcdctl_timed get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  root=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable
+  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
@@ -1084,7 +1198,7 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  read_etcd etcdctl_timed get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
     | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
     | from_entries'
 }
@@ -1174,13 +1288,6 @@ get_progress_query() {
     LEFT JOIN applied a ON a.roident = n.node_id"
 }
 
-# A single timeout must not lead to the advice to accept divergence.
-query_with_retry() {
-  local result
-  result=$(query_instance "$@" 2>/dev/null) || result=$(query_instance "$@") || return
-  printf '%s\n' "${result}"
-}
-
 # Prints {node, progress} for each given node. The progress is null if the node could not be queried.
 get_survivor_progress() {
   local database="$1" database_file="$2" nodes=("${@:3}")
@@ -1192,7 +1299,7 @@ get_survivor_progress() {
       'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
     if [[ -z "${primary}" ]]; then
       progress='null'
-    elif ! progress=$(query_with_retry "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
+    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
       warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
       progress='null'
     fi
@@ -1420,6 +1527,8 @@ require_host_joined() {
   wait_for "${DEADLINE_API}" "${host} to be up" up probe_host_entry "${host}"
 }
 
+list_hosts_up() { jq -r '.[] | select(.status.state | IN("unreachable", "unknown") | not).id' <<<"${HOST_ENTRIES}"; }
+
 # Sets ADDITIONS to the databases that get one of the candidate hosts back, whose Patroni is missing an etcd member, or
 # that are waiting for a first backup.
 plan_additions() {
@@ -1457,7 +1566,7 @@ has_outdated_etcd_members() {
   local database="$1" voters="$2"
   local directory
   directory=$(get_database_directory "${database}")
-  jq -e --arg voters "${voters}" --arg moved "${MOVED_SERVERS}" \
+  jq -e --arg voters "${voters}" --arg moved "${MOVES}" \
     '(.voters and $voters / "\n" - .voters != []) or $moved / "\n" - (.moved // []) != []' \
     "${directory}/record.json" >/dev/null
 }
@@ -1627,7 +1736,7 @@ add_database_hosts() {
   update_database "${database}" addition force_update=true
   report_reset_services "${database}" "${hosts}"
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVED_SERVERS}" \
+  edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVES}" \
     'del(.update, .hosts[$hosts / "," | .[]]) | .voters = $voters / "\n" | .moved = $moved / "\n"'
 }
 
@@ -1689,7 +1798,7 @@ probe_lost_host() {
   local api_url="${API_URL_OF["${host}"]:-${API_URL}}" addresses address url listening state
   local -a endpoints=()
   addresses="${ADDRESSES_OF["${host}"]:-$(get_host_field "${host}" '.peer_addresses[]?')}"
-  addresses+=" $(get_new_address "${host}")"
+  addresses+=" ${FORMER_ADDRESS_OF["${host}"]:-}"
   for address in ${addresses}; do
     for url in "${api_url}" "${PEER_URL_OF["${host}"]:-${PEER_URL}}" ${CLIENT_URL_OF["${host}"]:-}; do
       endpoints+=("$(get_url_at "${url}" "${address}")")
@@ -1821,7 +1930,8 @@ build_database_report() {
     remote_notes=$(get_keys_below plan-recovery/repairs/)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
-      follow_ups=$(read_etcd list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}")
+      follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
+        || die_etcd_unreadable
       row=$(jq -c --argjson notes "${remote_notes}" \
         '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
       repairs=$(list_repairs "${row}")
@@ -2435,6 +2545,7 @@ main() {
   require_commands flock
   enter_data_dir
   use_bundled_tools
+  load_new_addresses .
   preflight
 
   if is_dry_run; then
@@ -2444,6 +2555,7 @@ main() {
     exit 3
   fi
   start_log "$*"
+  record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
   info "Done. Next: ${NEXT}"

@@ -2,13 +2,18 @@
 
 # Replaces the file in snapshots/encrypted with a copy of BACKUP_FILE for these recipients. Sets ENCRYPTED_FILE.
 encrypt_backup() {
-  local directory="${BACKUP_FILE%/*}/encrypted"
+  local directory="${BACKUP_FILE%/*}/encrypted" draft="${STAGING_DIR}/archive.tar.age" flusher
   require_valid_recipients "$@"
   ENCRYPTED_FILE="${directory}/${BACKUP_FILE##*/}.age"
   run mkdir -p -- "${STAGING_DIR}" "${directory}"
-  run age --encrypt "${@/#/--recipient=}" --output "${STAGING_DIR}/archive.tar.age" "${BACKUP_FILE}"
-  run sync -- "${STAGING_DIR}/archive.tar.age"
-  run mv -T -- "${STAGING_DIR}/archive.tar.age" "${ENCRYPTED_FILE}"
+  run touch -- "${draft}"
+  # The disk writes while age computes. This ends when the draft is renamed.
+  while sync -- "${draft}" 2>/dev/null; do :; done &
+  flusher="$!"
+  run age --encrypt "${@/#/--recipient=}" --output "${draft}" "${BACKUP_FILE}"
+  run sync -- "${draft}"
+  run mv -T -- "${draft}" "${ENCRYPTED_FILE}"
+  wait "${flusher}"
   # Irreversible: find ... -delete (the previous copy in plan-recovery/snapshots/encrypted)
   run find "${directory}/" -name "${CLUSTER}-${HOST}-????????T??????Z-*.tar.age" ! -name "${ENCRYPTED_FILE##*/}" -delete
   remove_partial_backup

@@ -48,6 +48,7 @@ require_valid_api_certificates() {
         "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
     fi
   done <<<"${paths}"
+  if has_moved "${HOST}"; then require_relocated_api_certificate "${paths}"; fi
 }
 
 # A bundle of several CAs stays usable when some of them have expired.

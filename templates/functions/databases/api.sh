@@ -54,7 +54,7 @@ list_stopped_instances() {
 # Prints what earlier scripts recorded about a database, or an empty record:
 #   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
 #   voters          the etcd members at the last update, which are the only ones in patroni.yaml
-#   moved           the servers whose new addresses that update has put into patroni.yaml
+#   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded
 #   first_backups   the nodes that have a new backup repository, and no backup in it yet
 #   deleted         the complete spec of a database that had no node left, from the moment its deletion began

@@ -29,6 +29,9 @@ require_consent_to_delete() {
     if is_being_deleted "${database}"; then continue; fi
     if has_backup_repository "${database}"; then
       restorable+="${restorable:+,}${database}"
+      if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+        require_reachable_repository "${database}"
+      fi
     elif is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
       die 78 "database ${database} has no backup repository" "name it with --delete-database, not --restore-database"
     else

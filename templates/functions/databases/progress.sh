@@ -23,13 +23,6 @@ get_progress_query() {
     LEFT JOIN applied a ON a.roident = n.node_id"
 }
 
-# A single timeout must not lead to the advice to accept divergence.
-query_with_retry() {
-  local result
-  result=$(query_instance "$@" 2>/dev/null) || result=$(query_instance "$@") || return
-  printf '%s\n' "${result}"
-}
-
 # Prints {node, progress} for each given node. The progress is null if the node could not be queried.
 get_survivor_progress() {
   local database="$1" database_file="$2" nodes=("${@:3}")
@@ -41,7 +34,7 @@ get_survivor_progress() {
       'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
     if [[ -z "${primary}" ]]; then
       progress='null'
-    elif ! progress=$(query_with_retry "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
+    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
       warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
       progress='null'
     fi

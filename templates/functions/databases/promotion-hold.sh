@@ -114,7 +114,7 @@ get_held_node() {
   local scope="$1"
   local name record
   name=$(get_hold_name)
-  record=$(read_etcd etcdctl_timed get --print-value-only "plan-recovery/holds/${scope}") || return
+  record=$(read_etcd get --print-value-only "plan-recovery/holds/${scope}") || return
   get_replicated_nodes | jq -c --arg scope "${scope}" --arg name "${name}" --argjson record "${record:-null}" \
     'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
 }

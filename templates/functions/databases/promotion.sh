@@ -122,7 +122,7 @@ settle_hold() {
   outcome=$(jq -r .outcome <<<"${verdict}")
   if [[ "${outcome}" == 'released' ]]; then
     name=$(get_hold_name)
-    leader=$(read_etcd etcdctl_timed get --print-value-only "/patroni/${scope}/leader")
+    leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
     # Rarely: a held node has been removed from its database
     # Change: etcdctl del /patroni/<node>/leader
     if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi

@@ -20,8 +20,8 @@ quarantine_instance() {
 get_etcd_roles() {
   local user="$1"
   local users
-  users=$(read_etcd etcdctl_timed user list) || return
-  if is_listed "${user}" "${users}"; then read_etcd etcdctl_timed user get -w json "${user}" | jq -r '.roles[]?'; fi
+  users=$(read_etcd user list) || return
+  if is_listed "${user}" "${users}"; then read_etcd user get -w json "${user}" | jq -r '.roles[]?'; fi
 }
 
 # A survivor that was cut off before the other servers failed looks current, but one of its replicas may have taken over.
@@ -72,8 +72,10 @@ readmit_instances() {
     id=$(jq -r .id <<<"${instance}")
     database=$(jq -r .database <<<"${instance}")
     directory=$(get_instance_directory "${database}" "${id}") || die_unreadable "${database}"
-    if [[ ! -d "${directory}" ]]; then
-      warn "${id} stays out of ${database}, because ${directory} is missing. Mount it, then run bash recover.sh again"
+    # An empty mount point must not pass for an instance without data.
+    if [[ ! -d "${directory}/pgdata" ]] && ! compgen -G "${directory}/pgdata.set-aside-*" >/dev/null; then
+      warn "${id} stays out of ${database}, because ${directory}/pgdata is missing. Mount its disk or, if that is lost \
+for good, create the empty directory. Then run bash recover.sh again"
       continue
     fi
     verdict=$(probe_own_commits "${instance}" "${directory}")

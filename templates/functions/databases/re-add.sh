@@ -10,6 +10,8 @@ require_host_joined() {
   wait_for "${DEADLINE_API}" "${host} to be up" up probe_host_entry "${host}"
 }
 
+list_hosts_up() { jq -r '.[] | select(.status.state | IN("unreachable", "unknown") | not).id' <<<"${HOST_ENTRIES}"; }
+
 # The Control Plane still lists the instances that were on this host's previous disk, and only rebuilds them after they
 # have been removed. Sets REMOVALS to their databases, and DELETIONS to those that have nothing else.
 plan_lost_instance_removals() {
@@ -79,7 +81,7 @@ has_outdated_etcd_members() {
   local database="$1" voters="$2"
   local directory
   directory=$(get_database_directory "${database}")
-  jq -e --arg voters "${voters}" --arg moved "${MOVED_SERVERS}" \
+  jq -e --arg voters "${voters}" --arg moved "${MOVES}" \
     '(.voters and $voters / "\n" - .voters != []) or $moved / "\n" - (.moved // []) != []' \
     "${directory}/record.json" >/dev/null
 }
@@ -249,7 +251,7 @@ add_database_hosts() {
   update_database "${database}" addition force_update=true
   report_reset_services "${database}" "${hosts}"
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVED_SERVERS}" \
+  edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVES}" \
     'del(.update, .hosts[$hosts / "," | .[]]) | .voters = $voters / "\n" | .moved = $moved / "\n"'
 }
 

@@ -40,7 +40,7 @@ probe_lost_host() {
   local api_url="${API_URL_OF["${host}"]:-${API_URL}}" addresses address url listening state
   local -a endpoints=()
   addresses="${ADDRESSES_OF["${host}"]:-$(get_host_field "${host}" '.peer_addresses[]?')}"
-  addresses+=" $(get_new_address "${host}")"
+  addresses+=" ${FORMER_ADDRESS_OF["${host}"]:-}"
   for address in ${addresses}; do
     for url in "${api_url}" "${PEER_URL_OF["${host}"]:-${PEER_URL}}" ${CLIENT_URL_OF["${host}"]:-}; do
       endpoints+=("$(get_url_at "${url}" "${address}")")

@@ -21,7 +21,8 @@ build_database_report() {
     remote_notes=$(get_keys_below plan-recovery/repairs/)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
-      follow_ups=$(read_etcd list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}")
+      follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
+        || die_etcd_unreadable
       row=$(jq -c --argjson notes "${remote_notes}" \
         '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
       repairs=$(list_repairs "${row}")

@@ -8,6 +8,28 @@ has_backup_repository() {
   jq -e '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json" >/dev/null
 }
 
+# Refuses if the one repository that all nodes use is out of this host's reach. Only pgBackRest, which runs inside an
+# instance, can tell more, and only the database's own hosts need to reach it at all.
+require_reachable_repository() {
+  local database="$1"
+  local directory request repositories place
+  directory=$(get_database_directory "${database}")
+  request=$(<"${directory}/request.json")
+  if jq -e 'any(.. | objects; .custom_options)' <<<"${request}" >/dev/null; then return 0; fi # they can change the place
+  repositories=$(list_repositories "${request}")
+  place=$(jq -Rnr '[inputs | capture("^[^ ]+ 1 (?<is_local>[a-z]+) (?<place>.*)")]
+    | select(any(.is_local == "true")) | map(.place) | unique | select(length == 1)[0]' <<<"${repositories}")
+  if [[ "${place}" =~ ^//([^/:]+[.][^/:]+)(:[0-9]+)? ]]; then
+    is_listening "${BASH_REMATCH[1]}${BASH_REMATCH[2]:-:443}" 10 && return 0
+  elif [[ "${place}" == /[!/]* ]]; then
+    is_responding "${place}" && [[ -d "${place}/databases/${database}" ]] && return 0
+  else
+    return 0
+  fi
+  die 69 "${HOST} cannot reach the backups of database ${database} at ${place#//}" \
+    'mount that directory or correct the network, then run this script again'
+}
+
 # Gives each node of the request on standard input that is copied or restored its own backup settings, with new ids.
 # A failed attempt leaves its stanza behind, so every attempt has other ids.
 assign_new_repositories() {

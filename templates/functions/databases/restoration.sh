@@ -174,7 +174,7 @@ report_restore_point() {
   directory=$(get_database_directory "${database}")
   read -r instance created_at name < <(jq -r '"\(.instances[0].id) \(.created_at) \(.spec.database_name)"' \
     "${directory}/database.json")
-  time=$(query_with_retry "${database}" "${instance}" "${name}" "SELECT max(at)
+  time=$(retry_once query_instance "${database}" "${instance}" "${name}" "SELECT max(at)
     FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
       generate_series(greatest(next - 100000, 3), next) AS id, pg_xact_commit_timestamp(id::text::xid8::xid) AS at
     WHERE at < '${created_at}'" 2>/dev/null) || time=''
@@ -192,9 +192,9 @@ record_missing_hosts() {
   directory=$(get_database_directory "${database}")
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile order "${directory}/order.json" --arg voters "${voters}" \
-    --slurpfile request "${directory}/request.json" '
+    --slurpfile request "${directory}/request.json" --arg moved "${MOVES}" '
     def placement: [.spec | .nodes, .services | .[]? | [.host_ids[] as $host | [$host, .name // .service_id]][]];
     $order[0].request as $old | $request[0].spec.nodes[0].name as $source_node
-    | .voters = $voters / "\n" | .first_backups = [$source_node]
+    | .voters = $voters / "\n" | .moved = $moved / "\n" | .first_backups = [$source_node]
     | .hosts[(($old | placement) - ($request[0] | placement))[][0]] = ($old.spec | {nodes, services, $source_node})'
 }

@@ -27,6 +27,8 @@ probe_swarm_membership() {
   known_managers=$(get_docker_info '.Swarm.RemoteManagers[]?.NodeID')
   if [[ "${node_state}" == 'inactive' ]]; then
     echo none
+  elif has_stale_swarm_address; then
+    echo foreign
   elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
     get_docker_info '"member \(.Swarm.NodeID)"'
   elif has_foreign_swarm_certificate; then
@@ -73,14 +75,16 @@ require_swarm_token() {
 join_swarm() {
   local address='' # Docker then advertises the address from which it reaches the manager
   if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then
-    address="${OPTIONS[--address]:-$(get_advertise_address)}"
+    address=$(get_advertise_address)
   fi
   jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
     '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
     <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
-  # Rarely: this machine is in another Swarm
-  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
-  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then run docker_retry swarm leave --force; fi
+  # Rarely: this machine is in another Swarm, or has moved
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
+    resign_as_manager
+    leave_swarm
+  fi
   # Change: POST http://docker/swarm/join (on Docker's socket)
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
@@ -90,6 +94,25 @@ join_swarm() {
   fi
 }
 
+# A machine that has moved may have become a manager next to the recovery host again, and its quorum would miss it.
+resign_as_manager() {
+  local node state
+  is_relocating || return 0
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  state=$(probe_manager_role)
+  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node); fi
+  if [[ "${state}" != 'ready' ]]; then return 0; fi
+  # Change: docker node demote <this node>
+  run docker_retry node demote "${node}"
+  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' other probe_manager_role
+}
+
+probe_manager_role() {
+  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end' \
+    || echo unknown
+} 2>/dev/null
+
 # Succeeds if this machine is, or is about to become, another Swarm node than the cluster has on record.
 is_new_node() {
   local recorded
@@ -97,9 +120,23 @@ is_new_node() {
   [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
 }
 
+# Only a manager can read the service, so a new machine cannot check this before it has joined the Swarm.
+require_service_image() {
+  local image
+  wait_to_become_manager
+  image=$(get_service_spec "${SERVICE}" .TaskTemplate.ContainerSpec.Image)
+  if has_image "${image}" || has_image "${image%@*}" || is_in_registry "${image}"; then return 0; fi
+  die 75 "the image ${image} is not on this machine, and no registry serves it without a login" \
+    "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
+}
+
+wait_to_become_manager() {
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
+}
+
 pin_service_here() {
   local node
-  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
+  wait_to_become_manager
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
   pin_service "${SERVICE}" "${node}"

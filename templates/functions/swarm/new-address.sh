@@ -1,15 +1,47 @@
+apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
+
 # The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
-apply_new_address() {
-  local address="${OPTIONS[--address]}"
+set_service_address() {
+  local host="$1" service="$2"
   local settings setting
   local -a changes=()
-  settings=$(get_service_spec "${SERVICE}" '.TaskTemplate.ContainerSpec.Env[]?' \
-    | jq -Rnr --arg former "${ADDRESS}" --arg address "${address}" '
-      [inputs | capture("^(?<key>PGEDGE_(PEER|CLIENT)_ADDRESSES)=(?<value>.*)")] | from_entries
-      | map_values(. / "," | map(if . == $former then $address else . end))
-      | .PGEDGE_PEER_ADDRESSES |= [$address] + ((. // []) - [$address])
-      | to_entries[] | "\(.key)=\(.value | join(","))"')
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
+    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
+      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+        | from_entries) as $old
+      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+      | .PGEDGE_PEER_ADDRESSES //= [$address]
+      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
+  if [[ -z "${settings}" ]]; then return 0; fi
   for setting in ${settings}; do changes+=(--env-add "${setting}"); done
-  # Change: docker service update --env-add PGEDGE_PEER_ADDRESSES=<new address> ... ${SERVICE}
-  run docker_retry service update --detach "${changes[@]}" "${SERVICE}"
+  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
+  run docker_retry service update --detach "${changes[@]}" "${service}"
+}
+
+# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
+has_stale_swarm_address() {
+  local address docker_root
+  is_relocating || return 1
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir)
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || return 1
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! has_address "${address}"
+} 2>/dev/null
+
+leave_swarm() {
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
+  run docker_retry swarm leave --force
+}
+
+# Swarm starts another container in its place.
+restart_running_instance() {
+  local instance="$1"
+  local containers id
+  containers=$(docker_retry ps --quiet --filter "label=pgedge.instance.id=${instance}")
+  # Change: docker stop <container> (of that instance, if it is running)
+  for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
 }

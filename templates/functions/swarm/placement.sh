@@ -53,6 +53,8 @@ start_client_service() {
     # Rarely: the client host is a new Swarm node
     if [[ "${LAST_STATE}" != 'ready' ]]; then pin_service "${service}" "${LAST_STATE##* }"; fi
   fi
+  # Rarely: the client host has moved
+  if has_moved "${host}"; then set_service_address "${host}" "${service}"; fi
   # Change: docker service scale ${service}=1
   run docker_retry service scale --detach "${service}=1"
 }

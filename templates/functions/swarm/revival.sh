@@ -1,4 +1,4 @@
-# Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive or create.
+# Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive, create or replace.
 assess_swarm() {
   local node_state
   load_docker_info
@@ -6,6 +6,10 @@ assess_swarm() {
   if [[ "${node_state}" == 'inactive' ]]; then
     SWARM_ACTION='create'
     require_stack_source 'this machine is not in a Swarm'
+    return
+  elif has_stale_swarm_address; then
+    SWARM_ACTION='replace'
+    require_stack_source 'a Swarm cannot follow this machine to its new address'
     return
   fi
   require_swarm_manager

@@ -40,6 +40,7 @@ create_swarm() {
   # Change: write ${STACK_FILE} (from the backup)
   if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
   set_marker deploying
+  load_docker_info # this machine may have just left a Swarm
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
     address=$(get_advertise_address)
@@ -154,7 +155,7 @@ report_stack_file() {
   local file name node host
   file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
-    warn "${file} pins replaced nodes, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
+    warn "${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
     file+='.corrected'
   fi
   while read -r name node; do

@@ -33,6 +33,7 @@ query_instance() {
   connection=$(jq -er --arg id "${instance}" \
     '.["database.instance"][$id].connection_info // empty | "host=\(.PeerHost) port=\(.PeerPort)"' \
     <<<"${resources}") || return
+  if has_moves; then connection=$(replace_former_addresses . <<<"${connection}"); fi
   for name in ca_cert superuser_cert superuser_key; do
     jq -er --arg id "${instance}" --arg name "${name}" '.["common.postgres_certs"][$id][$name]' <<<"${resources}" \
       | base64 -d >"${SCRATCH}/${name}" || return

@@ -1,10 +1,26 @@
-# The configuration belongs to the new machine, so it is checked rather than changed. Without peer_addresses the
-# Control Plane would take the address of the first interface.
-require_configured_address() {
-  local address="${OPTIONS[--address]:-}"
-  if [[ -n "${address}" ]] \
-    && ! jq -e --arg address "${address}" '.peer_addresses[0] == $address' "${CONFIG_FILE}" >/dev/null; then
-    die 78 "peer_addresses in ${CONFIG_FILE} does not start with ${address}" \
-      "set it to [\"${address}\"], correct client_addresses too, and run this script again"
+# The unit's environment takes precedence over the file that apply_new_address writes.
+require_configurable_address() {
+  local environment
+  if ! is_relocating; then return 0; fi
+  environment=$(get_unit_property Environment)
+  if [[ "${environment}" =~ PGEDGE_PEER_ADDRESSES=([^ ,\"]*) && "${BASH_REMATCH[1]}" != "${ADDRESS}" ]]; then
+    die 78 "${SERVICE} sets PGEDGE_PEER_ADDRESSES to ${BASH_REMATCH[1]}" \
+      "change it to ${ADDRESS} with systemctl edit ${SERVICE}, then run this script again"
   fi
+}
+
+# Without peer_addresses the Control Plane would take the address of the first interface.
+apply_new_address() {
+  local corrected
+  corrected=$(jq --arg former "${FORMER_ADDRESS_OF["${HOST}"]:-}" --arg address "${ADDRESS}" '. as $old
+    | (.peer_addresses, .client_addresses | arrays)[] |= if IN($former, $old.peer_addresses[0]) then $address else . end
+    | .peer_addresses //= [$address] | select(. != $old)' "${CONFIG_FILE}")
+  # Change: write ${CONFIG_FILE}... (with the new address; the original is kept)
+  if [[ -n "${corrected}" ]]; then rewrite_file "${CONFIG_FILE}" <<<"${corrected}"; fi
+}
+
+restart_running_instance() {
+  local instance="$1"
+  # Change: systemctl try-restart patroni-<instance>
+  run systemctl try-restart "patroni-${instance}"
 }

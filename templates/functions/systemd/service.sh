@@ -27,6 +27,7 @@ require_service_as_planned() {
       ;;
   esac
   require_config_as_planned
+  require_configurable_address
   require_postgres_packages
 }
 

@@ -49,7 +49,7 @@ test.each(["/root/bob's/file", '/root/$(join_swarm)/file', '/root/" join_swarm "
 
 test('a script uses every constant and function that it has', () => {
   for (const [path, text] of scriptTexts(planOf(everyRole))) {
-    const names = [...text.matchAll(/^readonly (?:-[aA] )?(\w+)=|^(\w+)\(\)/gmu)].map(
+    const names = [...text.matchAll(/^(?:readonly|declare) (?:-[aA] )?(\w+)=|^(\w+)\(\)/gmu)].map(
       ([, constant, name]) => constant ?? name ?? '',
     );
     const words: readonly string[] = text.replace(/^\s*#.*$/gmu, '').match(/\w+/gu) ?? [];

@@ -1,11 +1,12 @@
 // Scenario 29: every server is gone. The operator has new machines, the bundle, one encrypted off-host
-// backup and its key, but no stack file. One other host is replaced, and the third never returns.
+// backup and its key, but no stack file. One other host is replaced, and the third never returns. Both new
+// machines have new addresses.
 
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fetchOffHostCopy, startBackupServer } from '../backup-server.ts';
 import { createOffHostDirectory, generateAgeKey, takeBackup } from '../backups.ts';
-import { hostOf, writeKnown } from '../cluster.ts';
+import { hostOf, moveHost, writeKnown } from '../cluster.ts';
 import { copyIn } from '../machines.ts';
 import { applyScript, compileHealthyBundle, scriptOf, sendOperator } from '../operator.ts';
 import { runRecover } from '../recover-command.ts';
@@ -29,7 +30,7 @@ const restoreOptions = (archive: string, key: string): readonly string[] => [
 
 export const encryptedBackup: Scenario = {
   name: '29',
-  title: 'total loss, from an encrypted off-host backup; one host is new, one never returns',
+  title: 'total loss, from an encrypted off-host backup, on new addresses; one host never returns',
   generation: '0.9',
   run: async (stage) => {
     const { cluster, baseline } = await prepare(stage, servers(3));
@@ -60,6 +61,7 @@ export const encryptedBackup: Scenario = {
 
     const late = await writeKnown(host, 'after-the-backup', 5);
     await lose(stage, cluster, [host.id, ...twoOfThree]);
+    for (const id of [host.id, 'host-2']) await moveHost(hostOf(cluster, id));
     await replaceHost(stage, cluster, host.id, bundle);
     await copyIn(host.machine, offHost, usbStick);
 
@@ -86,7 +88,10 @@ export const encryptedBackup: Scenario = {
           recover: true,
           replaced: ['host-2'],
           gone: ['host-3'],
-          options: ({ role }) => (role === 'prepare' ? restoreOptions(archive, 'backup.key') : []),
+          options: ({ role }) =>
+            role === 'prepare'
+              ? [...restoreOptions(archive, 'backup.key'), '--fenced', host.id]
+              : [],
         },
         expected: {
           hosts: ['host-1', 'host-2'],

@@ -1,11 +1,12 @@
 // Incidents in which hosts are destroyed. The operator types only what recover.sh has printed.
 
 import assert from 'node:assert/strict';
+import { copyFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { handOverToken, hostOf } from '../cluster.ts';
+import { getAddressOptions, handOverToken, hostOf, moveHost } from '../cluster.ts';
 import { copyIn, rootOf, run, until } from '../machines.ts';
-import { lose, replaceHost, twoOfThree } from '../stage.ts';
+import { lose, replaceHost, returnHosts, twoOfThree } from '../stage.ts';
 import { pullPostgres } from './cluster.ts';
 import { type Database, query, runTask, withBackups } from './databases.ts';
 import type { Incident } from './incident.ts';
@@ -24,6 +25,7 @@ const db2: Database = {
 export const replacements: readonly Situation[] = [
   { name: 'destroyed', run: twoHostsAreDestroyed, databases: [db1, db2] },
   { name: 'quorum-kept', run: oneHostIsDestroyed, databases: [db1] },
+  { name: 'site-moved', run: siteMoves, databases: [db1, db2] },
   { name: 'site-lost', run: siteIsLost, databases: [db1] },
 ];
 
@@ -56,26 +58,39 @@ async function siteIsLost(incident: Incident): Promise<void> {
   const { machine } = hostOf(cluster, 'host-1');
   await runTask(cluster, 'db1', 'POST', '/v1/databases/db1/nodes/n1/backups', { type: 'full' });
   const backup = await takeBackup(incident);
-  const copy = `/mnt/shared/${basename(backup)}`;
-  await copyIn(machine, join(rootOf(machine), backup), copy);
+  const copy = join(cluster.network.state.directory, basename(backup));
+  await copyFile(join(rootOf(machine), backup), copy);
   // The rows since the backup are only in archived WAL.
   await incident.pauseWrites();
   await sleep(3000);
   await requireArchivedWal(incident);
   await destroy(incident, ['host-1', ...twoOfThree]);
-  const options = `--from ${copy} --fenced host-2,host-3`;
-  await incident.type('host-1', `bash recover.sh --yes ${options}`);
-  const transcript = await followAdvice(incident, 'host-1', '--gone host-2,host-3');
+  await copyIn(machine, copy, '/root/backup.tar');
+  const options = '--from /root/backup.tar --fenced host-1,host-2,host-3 --gone host-2,host-3';
+  const transcript = await followAdvice(incident, 'host-1', options);
   assert.match(transcript, /database db1 is restored to \d{4}-/u);
   await requireArchivedWal(incident);
 }
 
-/** Puts empty machines in the place of these hosts, and waits until the cluster has noticed the loss. */
+/** Every disk survives, but no address does. */
+async function siteMoves(incident: Incident): Promise<void> {
+  const { stage, cluster } = incident;
+  const hosts = ['host-1', ...twoOfThree];
+  await incident.pauseWrites();
+  await lose(stage, cluster, hosts);
+  for (const host of cluster.hosts) await moveHost(host);
+  await returnHosts(stage, cluster, hosts);
+  await followAdvice(incident, 'host-1', `--fenced ${hosts.join()}`);
+  await requireArchivedWal(incident);
+}
+
+/** Puts empty machines with new addresses in the place of these hosts, and waits until the cluster has noticed the loss. */
 async function destroy(incident: Incident, hosts: readonly string[]): Promise<void> {
   const { stage, cluster, bundle } = incident;
   await lose(stage, cluster, hosts);
   const noticed = sleep(45_000);
   for (const host of hosts) {
+    await moveHost(hostOf(cluster, host));
     await replaceHost(stage, cluster, host, bundle);
     await pullPostgres(cluster, host);
   }
@@ -93,11 +108,15 @@ async function followAdvice(
   let transcript = '';
   for (let count = 0; count < 12; count++) {
     if (command.includes('--writes-paused')) await incident.pauseWrites().then(beforeAdding);
-    if (host !== 'host-1') {
+    if (host !== 'host-1' && !command.includes('--swarm-token-file')) {
       await handOverToken(incident.cluster, 'host-1', host, 'manager');
       command += ' --swarm-token-file /root/swarm-token';
     }
-    const output = await incident.type(host, `${command} --yes || echo "exit status $?"`);
+    const address = getAddressOptions(hostOf(incident.cluster, host)).join(' ');
+    const output = await incident.type(
+      host,
+      `${command} ${address} --yes || echo "exit status $?"`,
+    );
     transcript += output;
     if (output.includes('The recovery is finished')) return transcript;
     const next = /Log in to (\S+) .* and run: (.*)\n$/u.exec(output);

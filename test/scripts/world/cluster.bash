@@ -150,5 +150,18 @@ runs_postgres() {
   local host="$1" node DATA
   data_of "${host}"
   take node "host/${host}/node"
-  [[ -d "${DATA}/instances/db-1" ]] && { is orchestrator systemd || is "database-service/${host}" "${node:-none}"; }
+  [[ -d "${DATA}/instances/db-1" ]] && { is orchestrator systemd || is "database-service/${host}" "${node:-none}"; } \
+    && can_find_etcd "${DATA}/instances/db-1/configs/patroni.yaml"
+}
+
+# Once a host has moved, a configuration file must name the address of a member that is running.
+can_find_etcd() {
+  local file="$1" text member url
+  [[ -e "${STATE_DIR}/moves" && -e "${file}" ]] || return 0
+  IFS= read -rd '' text <"${file}" || true
+  for member in "${HOSTS[@]}"; do
+    take_url url "${member}" client
+    if runs_etcd "${member}" && [[ "${text}" == *[\"/]"${url#*://}"* ]]; then return 0; fi
+  done
+  return 1
 }

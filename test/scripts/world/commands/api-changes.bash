@@ -42,8 +42,24 @@ update_database() {
   if [[ "${verdict}" == hang ]]; then time_out; fi
   [[ "${verdict}" == ok ]] || reply_error 400 invalid_input "${verdict}"
   edit_database "${id}" --argjson body "${BODY}" '.state = "modifying" | .spec = ($body.spec | del(.database_users[]?.password))'
+  start_job update "${id}"
+}
+
+# The only database that a script creates is one that it restores.
+create_database() {
+  local database
+  database=$(jq -c 'select(.id == "app" and .spec.nodes[0].restore_config) | del(.spec.database_users[]?.password)
+    | . + {state: "creating", created_at: "2026-12-01T08:00:00Z"}' <<<"${BODY}")
+  [[ -n "${database}" ]] || unsupported 'a database without restore_config'
+  [[ ! -e "${STATE_DIR}/database/app.json" ]] || reply_error 409 database_already_exists 'database already exists'
+  put database/app.json "${database}"
+  start_job create app
+}
+
+start_job() {
+  local type="$1" id="$2" database
   take database "database/${id}.json"
-  create_job update database "${id}"
+  create_job "${type}" database "${id}"
   describe_job "${JOB}"
   reply 200 "{\"task\":${JSON},\"database\":${database}}"
 }

@@ -25,6 +25,9 @@ serve_api() {
       [[ -e "${STATE_DIR}/database/${parts[3]}.json" ]] || reply_error 404 not_found 'database not found'
       reply_databases '.[0]' "${STATE_DIR}/database/${parts[3]}.json"
       ;;
+    'POST /v1/databases') create_database ;;
+    'POST '*/backups) start_job node_backup "${parts[3]}" ;;
+    'DELETE /v1/databases/'*) start_job delete "${parts[3]}" ;;
     'POST /v1/databases/'*) update_database "${parts[3]}" ;;
     'DELETE /v1/hosts/'*) remove_host "${parts[3]}" ;;
     *) ;;
@@ -76,6 +79,7 @@ reply_hosts() {
     host="${host##*/}" seen="${CLOCK}" state=healthy
     take mode "record/${host}"
     take address "host/${host}/addresses"
+    take address "host/${host}/entry-address" "${address}"
     node="nd1x${host//-/}"
     if is_reporting "${host}"; then take node "host/${host}/node"; else take seen "host/${host}/seen" 0; fi
     if ((seen < CLOCK - 30)); then state=unreachable; fi

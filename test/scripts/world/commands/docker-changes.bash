@@ -20,6 +20,7 @@ change_swarm() {
       require_object node "${target}"
       put "node/${target}/role" worker
       put "node/${target}/desired-role" worker
+      if is "host/${WORLD_HOST}/node" "${target}"; then put "host/${WORLD_HOST}/swarm" worker; fi
       ;;
     'node rm')
       require_object node "${target}"

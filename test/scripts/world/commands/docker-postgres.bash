@@ -14,7 +14,7 @@ respond_for_postgres() {
       [[ "$*" == *'pg_ctl stop'*'; pg_ctl status' ]] || unsupported "$*"
       return 3 # not running
       ;;
-    'kill '*) ;; # Swarm replaces it
+    'kill '* | 'stop '*) ;; # Swarm replaces it
     'exec '*) run_psql "$@" ;;
     'service ls')
       for host in "${STATE_DIR}"/database-service/*; do
@@ -50,7 +50,9 @@ respond_for_postgres() {
     'service create') run_psql "$@" >"${STATE_DIR}/query-output" ;;
     'service ps') printf 'Complete 1 second ago\n' ;;
     'service logs') cat -- "${STATE_DIR}/query-output" ;;
-    'service rm') rm -- "${STATE_DIR}/query-output" ;;
+    'service rm')
+      if [[ "$3" == postgres-* ]]; then rm -- "${STATE_DIR}/database-service/${3#postgres-}"; else rm -- "${STATE_DIR}/query-output"; fi
+      ;;
     *) unsupported "$*" ;;
   esac
 }

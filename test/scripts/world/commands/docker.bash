@@ -3,7 +3,7 @@
 
 is_mutation() {
   if [[ "$*" == *plan-recovery-query* ]]; then return 1; fi
-  [[ "$1" == kill || "$1" == pull || "$1" == run || "$*" == *'pg_ctl stop'* || "${2:-}" =~ ^(update|scale|init|leave|demote|promote|rm|deploy)$ ]]
+  [[ "$1" == kill || "$1" == stop || "$1" == pull || "$1" == run || "$*" == *'pg_ctl stop'* || "${2:-}" =~ ^(update|scale|init|leave|demote|promote|rm|deploy)$ ]]
 }
 
 daemon_error() {
@@ -123,6 +123,7 @@ print_info() {
   take node "host/${WORLD_HOST}/node"
   take version docker-version 20.10.24
   take_swarm_address "${WORLD_HOST}"
+  take ADDRESS "host/${WORLD_HOST}/node-address" "${ADDRESS}"
   printf '{"Name":"%s","ServerVersion":"%s","DockerRootDir":"%s","Swarm":{"NodeID":"%s","NodeAddr":"%s",' \
     "${WORLD_HOST}" "${version}" /var/lib/docker "${node}" "${node:+${ADDRESS}}"
   printf '"LocalNodeState":"%s","ControlAvailable":%s,"Error":"%s","RemoteManagers":%s%s}}\n' \

@@ -12,7 +12,7 @@ list_keys() {
   local root file id
   take root key-root
   root="${root:+/${root}}"
-  KEYS=()
+  KEYS=("${root}/root_ca")
   for file in "${STATE_DIR}"/{database,instance,record,"keys/${CLUSTER}"}/*; do
     id="${file##*/}" id="${id%.json}"
     case "${file#"${STATE_DIR}/"}" in
@@ -30,6 +30,7 @@ print_value() {
   local key="$1" id="${1##*/}" data host scope
   local -a query=(jq -cj -L "${WORLD_HOME}/model")
   case "${key}" in
+    */root_ca) jq -cjRs '{key_pem: @base64}' "${WORLD_SUITE}/ca/ca.key" ;;
     */hosts/*) printf '{"id":"%s"}' "${id}" ;;
     */instances/*)
       read -r host scope <"${STATE_DIR}/instance/${id}"
@@ -79,7 +80,9 @@ get_key() {
 # shellcheck disable=SC2016 # a jq variable
 put_key() {
   local key="$1" value="${2:-$(cat)}"
-  if [[ "${key}" == */databases/* ]]; then
+  if [[ "${key}" == */resource_state/* ]]; then
+    : # it is a view of the database, which is deleted next
+  elif [[ "${key}" == */databases/* ]]; then
     load_model
     edit_database "${key##*/}" --argjson stored "${value}" '.state = $stored.state'
   else

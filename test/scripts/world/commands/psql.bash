@@ -24,6 +24,7 @@ respond() {
     return 2
   fi
   case "${sql}" in
+    'SELECT max(at)'*) echo '2026-11-03 02:00:00+00' ;;
     *is_replaying*) print_state ;;
     *jsonb_each_text*) compare_commits "${sql}" ;;
     *spock.tables*) print_spock ;;

@@ -11,13 +11,35 @@ start_control_plane() {
   put "host/${host}/api" down
   event 1 api-up "${host}"
   cancel_events "${host}" stale
-  if is "host/${host}/mode" client; then
+  if ! can_use_own_address "${host}"; then
+    put "host/${host}/cp" failing
+  elif is "host/${host}/mode" client; then
     if [[ -n "${endpoint}" ]]; then start_client "${host}"; fi
   elif [[ -d "${DATA}/etcd/member/wal" ]]; then
     start_member "${host}"
   elif [[ "${saved_mode}" == client ]] && is "host/${host}/forced-mode" server && ! is generation 0.6; then
     switch_to_server "${host}"
   fi
+}
+
+# A Control Plane that has moved must be configured with its address. A member also needs it in its certificate.
+can_use_own_address() {
+  local host="$1" address service config member
+  [[ -e "${STATE_DIR}/host/${host}/entry-address" ]] || return 0
+  take address "host/${host}/addresses"
+  take service "host/${host}/service"
+  take config config-file
+  grep -qsF -e "PEER_ADDRESSES=${address}" -e "\"${address}\"" \
+    "${STATE_DIR}/service/${service}/env" "${WORLD}/disk/${host}${config}" || return 1
+  if [[ -d "${DATA}/etcd/member/wal" ]]; then
+    read_db "${DATA}/etcd/member/snap/db" || return 1
+    take_url member "${host}" peer
+    grep -qF "|${member}|" "${STATE_DIR}/members/${DB[cluster]}" || return 1
+    is "host/${host}/rejoined" yes \
+      || [[ "$(openssl x509 -noout -checkip "${address}" -in "${DATA}/certificates/etcd-server.crt")" == *'does match'* ]] \
+      || return 1
+  fi
+  put "host/${host}/entry-address" "${address}"
 }
 
 # Succeeds if the current cluster accepts the host's password. Sets CLUSTER and PASSWORD.
@@ -31,7 +53,11 @@ can_log_in() {
 
 start_client() {
   local host="$1"
-  if can_log_in "${host}"; then put "host/${host}/cp" serving; else put "host/${host}/cp" failing; fi
+  if can_log_in "${host}" && can_find_etcd "${DATA}/generated.config.json"; then
+    put "host/${host}/cp" serving
+  else
+    put "host/${host}/cp" failing
+  fi
 }
 
 start_member() {
@@ -113,7 +139,18 @@ advance_job() {
   take type "job/${job}/type"
   take entity "job/${job}/entity"
   put "job/${job}/status" completed
-  if [[ "${type}" == update ]]; then deploy_database "${entity}"; else remove_host_record "${entity}"; fi
+  if [[ "${type}" =~ ^(update|create)$ ]] && is failing-job yes; then
+    rm -- "${STATE_DIR}/failing-job"
+    put "job/${job}/status" failed
+    edit_database "${entity}" '.state = "failed"'
+    return 0
+  fi
+  case "${type}" in
+    update | create) deploy_database "${entity}" ;;
+    delete) rm -f -- "${STATE_DIR}"/{"database/${entity}.json",instance/*,database-service/*,replicated,primary} ;;
+    remove_host) remove_host_record "${entity}" ;;
+    *) ;;
+  esac
 }
 
 # Makes the instances, their data and their Swarm services match the spec.

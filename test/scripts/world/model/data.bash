@@ -38,13 +38,15 @@ give_etcd() {
 
 # Writes generated.config.json as the world's release of the Control Plane does.
 give_config() {
-  local host="$1" mode="$2" password="$3" fields='' recovery_host endpoint
+  local host="$1" mode="$2" password="$3" fields='' server endpoint endpoints=''
   data_of "${host}"
   if ! is generation 0.6; then fields+=",\"etcd_mode\":\"${mode}\",\"etcd_server\":{\"log_level\":\"fatal\"}"; fi
   if [[ "${mode}" == client ]]; then
-    take recovery_host recovery
-    take_url endpoint "${recovery_host}" client
-    fields+=",\"etcd_client\":{\"endpoints\":[\"${endpoint}\"]}"
+    for server in "${HOSTS[@]}"; do
+      take_url endpoint "${server}" client
+      if is "host/${server}/mode" server; then endpoints+=",\"${endpoint}\""; fi
+    done
+    fields+=",\"etcd_client\":{\"endpoints\":[${endpoints#,}]}"
   fi
   printf '{"etcd_username":"host-%s","etcd_password":"%s"%s}\n' "${host}" "${password}" "${fields}" \
     >"${DATA}/generated.config.json"

@@ -67,3 +67,34 @@ damage_data() {
   data_of "$1"
   sed -i 's/^revision=/corrupted/' "${DATA}/etcd/member/snap/db"
 }
+
+# moved HOST ADDRESS gives a machine, while it is off, another address. Its disk still has the former one.
+moved() {
+  local host="$1" address="$2" former
+  take former "host/${host}/addresses"
+  if [[ ! -e "${STATE_DIR}/moves" ]]; then write_patroni_configs; fi
+  printf '%s %s\n' "${former}" "${address}" >>"${STATE_DIR}/moves"
+  put "host/${host}/addresses" "${address}"
+  put "host/${host}/entry-address" "${former}"
+  if ! is "host/${host}/node" ''; then put "host/${host}/node-address" "${former}"; fi
+}
+
+# Only a world in which a host has moved has these files, and the units that name them.
+write_patroni_configs() {
+  local file host scope data member url
+  local -a members=()
+  for member in "${HOSTS[@]}"; do
+    take_url url "${member}" client
+    if is "host/${member}/mode" server; then members+=("  - \"${url#*://}\""); fi
+  done
+  for file in "${STATE_DIR}"/instance/*; do
+    read -r host scope <"${file}"
+    take data "host/${host}/data"
+    [[ -d "${WORLD}/disk/${host}${data}/instances/db-1" ]] || continue
+    write_file "${WORLD}/disk/${host}${data}/instances/db-1/configs/patroni.yaml" \
+      etcd3: '  hosts:' "${members[@]}" "name: ${file##*/}" "scope: ${scope}"
+    is orchestrator systemd || continue
+    write_file "${WORLD}/disk/${host}/etc/systemd/system/patroni-db-1.service" \
+      "ExecStart=/usr/bin/patroni ${data}/instances/db-1/configs/patroni.yaml"
+  done
+}

@@ -130,6 +130,7 @@ join_as_voter() {
   local cluster="$1" host="$2"
   add_member "${cluster}" "${host}"
   give_etcd "${host}" "${cluster}" 1
+  if [[ -e "${STATE_DIR}/moves" ]]; then put "host/${host}/rejoined" yes; fi
   put "host/${host}/cluster" "${cluster}"
   put "host/${host}/cp" stuck
   elect "${cluster}"

@@ -47,6 +47,7 @@ leave_swarm() {
   put "host/${host}/swarm-next" ''
   put "host/${host}/swarm-id" ''
   put "host/${host}/node" ''
+  rm -f -- "${STATE_DIR}/host/${host}/node-address"
   rm -rf -- "${WORLD}/disk/${host}/var/lib/docker/swarm/"*
   if ! is "host/${host}/container" ''; then stop_container "${host}"; fi
   elect_swarm_leader
