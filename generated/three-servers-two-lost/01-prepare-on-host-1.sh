@@ -37,25 +37,25 @@
 #   leave_swarm:  [rarely, if this host has moved]
 #    2537 ! docker swarm leave --force  (stops all of that Swarm's containers here)
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
-#    3281   docker pull <image>  [if the image is not on this machine]
+#    3283   docker pull <image>  [if the image is not on this machine]
 #    2302   write <path>  (each other file of the backup that is missing here)
-#    3258 ! docker swarm init --advertise-addr <address>
-#    3264   docker node update --availability drain <node>
-#    3266   docker stack deploy --resolve-image never --compose-file - control-plane
+#    3260 ! docker swarm init --advertise-addr <address>
+#    3266   docker node update --availability drain <node>
+#    3268   docker stack deploy --resolve-image never --compose-file - control-plane
 #    2498   docker service scale <service>=0
 #    2572   docker service update ... --constraint-add node.id==<node> control-plane_host-1
 #    2575 ! docker node demote <old node>
 #    2577 ! docker node rm --force <old node>
 #   stop_old_member:
-#    2890   docker service scale control-plane_host-1=0
-#    2912   docker kill <container>  (of control-plane_host-1)
+#    2892   docker service scale control-plane_host-1=0
+#    2914   docker kill <container>  (of control-plane_host-1)
 #    1411   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
 #    1416   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
 #   scale_down_hosts:
 #    2498   docker service scale {control-plane_host-2,control-plane_host-3}=0
 #   stop_database_containers:  [if the Swarm has no leader]
-#    2787   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1)
-#    2790   docker kill <container>  (once its Postgres has stopped)
+#    2789   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)
+#    2792   docker kill <container>  (once its Postgres has stopped)
 #   apply_new_address:  [rarely, if this host has moved]
 #    2518   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1
 #   install_credentials:  [rarely, if this host has lost its credentials]
@@ -63,7 +63,7 @@
 #    1737   write {certificates,generated.config.json}  (from the backup)
 #    2302   write <path>  (each other file of the backup that is missing here)
 #   finish_preparation:
-#    2934   docker node update --availability active --label-add plan.recovery=<recovery> <node>
+#    2936   docker node update --availability active --label-add plan.recovery=<recovery> <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -822,8 +822,8 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  RECORDED_MOVES=''
-  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
     require_valid_move "${move%%=*}" "${move#*=}"
@@ -2694,7 +2694,7 @@ count_other_managers() {
   listing=$(get_docker_info '.Swarm | .NodeID as $own
     | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 2 "${other_managers[@]}" | wc -l)
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 
@@ -2780,13 +2780,15 @@ stop_database_containers() (
 )
 
 # Leaves the container to Docker unless its Postgres is known to have stopped. The wait is short, because the other
-# databases are down meanwhile.
+# databases are down meanwhile. A replica can hang while it looks up its lost primary, and has no checkpoint to write.
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
-  # Change: docker exec ... <container> sh -c pg_ctl stop --mode fast ... (each Postgres on ${HOST})
-  run with_timeout 4 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
-    sh -c 'pg_ctl stop --mode fast --timeout 2; pg_ctl status' || status=$?
+  local stop='pg_ctl stop --mode fast --timeout 2'
+  stop+=' || { test -e /opt/pgedge/data/pgdata/standby.signal && pg_ctl stop --mode immediate --timeout 1; }'
+  # Change: docker exec ... <container> sh -c pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate for a replica that hangs)
+  run with_timeout 5 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
+    sh -c "${stop}; pg_ctl status" || status=$?
   # Change: docker kill <container> (once its Postgres has stopped)
   if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
 }

@@ -20,15 +20,15 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_service:
-#    2383   docker service update --replicas 1 ... control-plane_host-1
+#    2387   docker service update --replicas 1 ... control-plane_host-1
 #   hold_returning_servers:
-#    2222   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
+#    2226   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
 #   publish_recovery:
 #     187   etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup was restored]
 #     190   etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)
 #   restore_database_services:  [rarely, if phase 1 has created a new Swarm]
-#    2072   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2023   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2076   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2027   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
 #    1346   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
@@ -36,21 +36,21 @@
 #    1511   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
 #    1514   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
 #    1516   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2239   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2265   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1887   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1889   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1831   etcdctl user grant-role instance-<instance> ...
-#    1833   etcdctl del plan-recovery/quarantine/<instance>
-#    1980   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1982   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1690   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    2243   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2269   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1889   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1891   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1833   etcdctl user grant-role instance-<instance> ...
+#    1835   etcdctl del plan-recovery/quarantine/<instance>
+#    1984   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1986   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1692   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
 #    1546   etcdctl del plan-recovery/holds/<node>
-#    1771   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1773   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2252   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1771   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1773   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1773   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1775   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2256   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1773   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1775   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #    1533 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -754,8 +754,8 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  RECORDED_MOVES=''
-  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
     require_valid_move "${move%%=*}" "${move#*=}"
@@ -1384,12 +1384,12 @@ Verification will show the remedy"
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
-die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable
+  root="${KEY_ROOT-$(get_key_root 2>/dev/null || get_key_root)}" || die_etcd_unreadable
   values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
@@ -1467,12 +1467,12 @@ get_state_query() {
 # Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer
-  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${SCRATCH}/error" </dev/null) \
+  local answer error_file="${SCRATCH}/error.${instance}"
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
     && jq -nc input <<<"${answer}" 2>/dev/null; then
     return 0
   fi
-  debug "could not query ${instance}: $(<"${SCRATCH}/error")"
+  debug "could not query ${instance}: $(<"${error_file}")"
   echo null
 }
 
@@ -1577,6 +1577,8 @@ release_promotion_holds() {
   resume_stopped_instances
   readmit_instances
   scopes=$(list_recorded_holds)
+  if [[ -z "${scopes}" ]]; then return 0; fi
+  KEY_ROOT=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable # saves a login for each later read
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   # In rounds, so that no node waits for the instances of another.
   while [[ -n "${scopes}" ]]; do
@@ -1586,7 +1588,7 @@ release_promotion_holds() {
       settle_hold "${scope}" "${verdict}"
       scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
     done
-    if [[ -n "${scopes}" ]]; then sleep 1; fi
+    if [[ -n "${scopes}" ]]; then sleep 0.3; fi
   done
 }
 
@@ -1965,9 +1967,9 @@ query_instance() {
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
-run_beside_instance() {
+run_beside_instance() (
   local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines status=0
+  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
@@ -1977,6 +1979,8 @@ run_beside_instance() {
       .ContainerSpec.Image') || return
   mapfile -t options <<<"${option_lines}"
 
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
   # Change: docker service rm ${service}
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
@@ -1986,7 +1990,7 @@ run_beside_instance() {
     && docker_once service logs --raw "${service}" || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
-}
+)
 
 probe_service_task() {
   local service="$1"
@@ -2347,7 +2351,7 @@ count_other_managers() {
   listing=$(get_docker_info '.Swarm | .NodeID as $own
     | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 2 "${other_managers[@]}" | wc -l)
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 

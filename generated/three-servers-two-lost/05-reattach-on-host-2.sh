@@ -21,28 +21,28 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#    2403   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    2474 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    2385   POST http://docker/swarm/join  (on Docker's socket)
+#    2407   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    2478 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    2389   POST http://docker/swarm/join  (on Docker's socket)
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
-#    2506   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    2509 ! docker node demote <old node>
-#    2511 ! docker node rm --force <old node>
+#    2510   docker service update ... --constraint-add node.id==<node> control-plane_host-2
+#    2513 ! docker node demote <old node>
+#    2515 ! docker node rm --force <old node>
 #   leave_old_cluster:
-#    2641   docker kill <container>  (of control-plane_host-2)
+#    2645   docker kill <container>  (of control-plane_host-2)
 #     520   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
 #     260   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
 #     587   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
 #   apply_new_address:  [rarely, if this host has moved]
-#    2455   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
+#    2459   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
 #   repoint_instances:  [rarely, if this host or the recovery host has moved]
 #    1091   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    2483   docker stop <container>  (of that instance, if it is running)
+#    2487   docker stop <container>  (of that instance, if it is running)
 #   start_member:
-#    2655   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
+#    2659   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
-#    2137   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2088   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2141   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2092   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
 #    1412   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
@@ -50,21 +50,21 @@
 #    1577   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
 #    1580   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
 #    1582   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2267   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2293   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1953   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1955   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1897   etcdctl user grant-role instance-<instance> ...
-#    1899   etcdctl del plan-recovery/quarantine/<instance>
-#    2045   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2047   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1756   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    2271   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2297   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1955   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1957   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1899   etcdctl user grant-role instance-<instance> ...
+#    1901   etcdctl del plan-recovery/quarantine/<instance>
+#    2049   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2051   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1758   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
 #    1612   etcdctl del plan-recovery/holds/<node>
-#    1837   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1839   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2280   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1837   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1839   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1839   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1841   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2284   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1839   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1841   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #    1599 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -875,8 +875,8 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  RECORDED_MOVES=''
-  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
     require_valid_move "${move%%=*}" "${move#*=}"
@@ -1450,12 +1450,12 @@ Verification will show the remedy"
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
-die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable
+  root="${KEY_ROOT-$(get_key_root 2>/dev/null || get_key_root)}" || die_etcd_unreadable
   values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
@@ -1533,12 +1533,12 @@ get_state_query() {
 # Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer
-  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${SCRATCH}/error" </dev/null) \
+  local answer error_file="${SCRATCH}/error.${instance}"
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
     && jq -nc input <<<"${answer}" 2>/dev/null; then
     return 0
   fi
-  debug "could not query ${instance}: $(<"${SCRATCH}/error")"
+  debug "could not query ${instance}: $(<"${error_file}")"
   echo null
 }
 
@@ -1643,6 +1643,8 @@ release_promotion_holds() {
   resume_stopped_instances
   readmit_instances
   scopes=$(list_recorded_holds)
+  if [[ -z "${scopes}" ]]; then return 0; fi
+  KEY_ROOT=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable # saves a login for each later read
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   # In rounds, so that no node waits for the instances of another.
   while [[ -n "${scopes}" ]]; do
@@ -1652,7 +1654,7 @@ release_promotion_holds() {
       settle_hold "${scope}" "${verdict}"
       scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
     done
-    if [[ -n "${scopes}" ]]; then sleep 1; fi
+    if [[ -n "${scopes}" ]]; then sleep 0.3; fi
   done
 }
 
@@ -2030,9 +2032,9 @@ query_instance() {
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
-run_beside_instance() {
+run_beside_instance() (
   local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines status=0
+  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
@@ -2042,6 +2044,8 @@ run_beside_instance() {
       .ContainerSpec.Image') || return
   mapfile -t options <<<"${option_lines}"
 
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
   # Change: docker service rm ${service}
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
@@ -2051,7 +2055,7 @@ run_beside_instance() {
     && docker_once service logs --raw "${service}" || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
-}
+)
 
 probe_service_task() {
   local service="$1"

@@ -22,18 +22,18 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1858   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1860   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1857   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1859   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   restart_hosts:
-#    2147   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
+#    2151   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
 #   close_recovery:
-#    2198   docker node update --label-rm plan.recovery <node>
-#    1950   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
-#    1901   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
+#    2202   docker node update --label-rm plan.recovery <node>
+#    1949   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
+#    1900   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
 #   verify_databases:
-#    1858   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1860   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1709   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    1857   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1859   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1706   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -681,8 +681,8 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  RECORDED_MOVES=''
-  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
     require_valid_move "${move%%=*}" "${move#*=}"
@@ -1177,6 +1177,7 @@ list_stopped_instances() {
 #   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded
 #   first_backups   the nodes that have a new backup repository, and no backup in it yet
+#   backup_tasks    for each of them, the backup that these scripts have started
 #   deleted         the complete spec of a database that had no node left, from the moment its deletion began
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
@@ -1356,12 +1357,12 @@ print_deletion_commands() {
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
-die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable
+  root="${KEY_ROOT-$(get_key_root 2>/dev/null || get_key_root)}" || die_etcd_unreadable
   values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
@@ -1409,20 +1410,13 @@ get_state_query() {
 # Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer
-  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${SCRATCH}/error" </dev/null) \
+  local answer error_file="${SCRATCH}/error.${instance}"
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
     && jq -nc input <<<"${answer}" 2>/dev/null; then
     return 0
   fi
-  debug "could not query ${instance}: $(<"${SCRATCH}/error")"
+  debug "could not query ${instance}: $(<"${error_file}")"
   echo null
-}
-
-get_instance_state() {
-  local database="$1" instance="$2" database_name="$3"
-  local sql
-  sql=$(get_state_query)
-  ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
 }
 
 # Prints true if an instance has the commits of another, false if it lacks one, or null if that cannot be told.
@@ -1470,17 +1464,16 @@ get_progress_query() {
 #   is_contained   of a replica: whether the primary has its latest commits
 collect_evidence() {
   local database_file="$1"
-  local database name instances primaries instance database_resources
+  local database name instances primaries sql database_resources
   database=$(jq -r .id "${database_file}")
   # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
   database_resources=$(get_database_resources "${database}") || return
-  : >>"${SCRATCH}/evidence-${database}"
+  mkdir -p -- "${SCRATCH}/evidence-${database}"
+  : >>"${SCRATCH}/evidence-${database}/none"
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")
-  for instance in ${instances}; do
-    get_instance_state "${database}" "${instance}" "${name}" \
-      | add_evidence "${database}" "${instance}" state
-  done
+  sql=$(get_state_query)
+  ask_instances "${database}" "${instances}" state "${name}" "${sql}"
   primaries=$(get_evidence "${database}" | jq -r 'to_entries[] | select(.value.state.is_primary).key')
   if jq -e '.spec.nodes | length > 1' "${database_file}" >/dev/null; then
     collect_replication_evidence "${database}" "${name}" "${primaries}"
@@ -1490,9 +1483,21 @@ collect_evidence() {
   get_evidence "${database}"
 }
 
+# Asks all of the instances at once, and adds their answers to the evidence.
+ask_instances() (
+  local database="$1" instances="$2" subject="$3" database_name="$4" sql="$5"
+  local instance
+  for instance in ${instances}; do
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+      | add_evidence "${database}" "${instance}" "${subject}" &
+  done
+  wait
+)
+
 add_evidence() {
   local database="$1" instance="$2" subject="$3"
-  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' >>"${SCRATCH}/evidence-${database}"
+  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' \
+    >>"${SCRATCH}/evidence-${database}/${instance}"
 }
 
 # A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
@@ -1502,7 +1507,7 @@ get_evidence() {
   jq -sc 'reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
     | .[$key].first_sync_event //= $value.sync_event
     | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' \
-    "${SCRATCH}/evidence-${database}"
+    "${SCRATCH}/evidence-${database}"/*
 }
 
 # Prints SQL that returns a node's replicated tables with their sets, its subscriptions with the slot that each needs on
@@ -1523,21 +1528,12 @@ get_spock_query() {
 # read first, because one that is ahead of its provider would pass without receiving anything.
 collect_replication_evidence() {
   local database="$1" name="$2" primaries="$3"
-  local instance sql
+  local sql
   sql=$(get_spock_query)
-  for instance in ${primaries}; do
-    ask_instance "${database}" "${instance}" "${name}" "${sql}" \
-      | add_evidence "${database}" "${instance}" spock
-  done
-  for instance in ${primaries}; do
-    ask_instance "${database}" "${instance}" "${name}" "SELECT spock.sync_event() - '0/0'" \
-      | add_evidence "${database}" "${instance}" sync_event
-  done
+  ask_instances "${database}" "${primaries}" spock "${name}" "${sql}"
+  ask_instances "${database}" "${primaries}" sync_event "${name}" "SELECT spock.sync_event() - '0/0'"
   sql=$(get_progress_query)
-  for instance in ${primaries}; do
-    ask_instance "${database}" "${instance}" "${name}" "${sql}" \
-      | add_evidence "${database}" "${instance}" received
-  done
+  ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
 }
 
 # A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
@@ -1559,16 +1555,17 @@ collect_replica_evidence() {
 }
 
 # The archiver's counters say nothing on an idle database, so each primary closes a WAL segment and waits for it.
-collect_archive_evidence() {
+collect_archive_evidence() (
   local database_file="$1"
   local database primaries instance
   database=$(jq -r .id "${database_file}")
   primaries=$(get_evidence "${database}" \
     | jq -r 'to_entries[] | select(.value.state | .is_primary and .is_archiving).key')
   for instance in ${primaries}; do
-    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived
+    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived &
   done
-}
+  wait
+)
 
 # Prints true, false or null.
 prove_archiving() {
@@ -1843,9 +1840,9 @@ query_instance() {
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
-run_beside_instance() {
+run_beside_instance() (
   local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines status=0
+  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
@@ -1855,6 +1852,8 @@ run_beside_instance() {
       .ContainerSpec.Image') || return
   mapfile -t options <<<"${option_lines}"
 
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
   # Change: docker service rm ${service}
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
@@ -1864,7 +1863,7 @@ run_beside_instance() {
     && docker_once service logs --raw "${service}" || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
-}
+)
 
 probe_service_task() {
   local service="$1"
@@ -2109,7 +2108,8 @@ get_running_task() {
 }
 
 # Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A held server is
-# restarted under every policy, because Swarm cannot remove a hold in any other way.
+# restarted under every policy, because Swarm cannot remove a hold in any other way. A server that has joined as a new
+# one has never seen the old cluster, so a rolling restart leaves it out, and also this host if all others are new.
 select_restarts() {
   local policy="$1"
   local host saved_delay
@@ -2126,11 +2126,15 @@ select_restarts() {
     saved_delay=$(get_saved_restart_delay "${SERVICE_OF["${host}"]}")
     if [[ -n "${saved_delay}" ]] || has_marker "restarting.${host}"; then
       RESTARTS+=("${host}")
-    elif [[ "${policy}" != 'none' ]] && has_marker started && ! has_marker "restarted.${host}"; then
+    elif ! has_marker started || has_marker "restarted.${host}"; then
+      continue
+    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && has_restarts; }; then
       RESTARTS+=("${host}")
     fi
   done
 }
+
+has_restarts() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
 
 # Restarts hosts together, once every voter is healthy.
 restart_hosts() {

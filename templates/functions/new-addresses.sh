@@ -17,8 +17,8 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  RECORDED_MOVES=''
-  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
     require_valid_move "${move%%=*}" "${move#*=}"

@@ -52,10 +52,10 @@ const harmless = [
   /^(enter_data_dir|load_backup|open_backup|load_databases?|plan_restoration): mkdir (-p )?-- \$\{directory\}$/u,
   /^(open_archive|unpack_manifest): (tar -xf \S+ -C \$\{directory\} |rm -- \$\{archive_head\}$)/u,
   /^(open_snapshot|write_manifest|read_archive_head|collect_configuration|pack_in_place|load_databases?|plan_\w+|compare_survivors): > (\$\{directory\}\/|manifest)/u,
-  /^(edit_removal_record|update_database|take_first_backups): > \$\{directory\}\/\w+\.json$/u,
+  /^(edit_removal_record|update_database|take_first_backups|start_first_backup): > \$\{directory\}\/\w+\.json$/u,
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^call_tar: tar /u, // to standard output; its other uses go through run
-  /: > \$\{(samples|response|task)_file\}$/u,
+  /: > \$\{(samples|response|task|error)_file\}$/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
   /^run_beside_instance: docker(_once|_retry)? service (create|logs|rm) /u,
 ];

@@ -112,7 +112,7 @@ function changeApi(cluster: Cluster, method: string, path: string, body: string)
     database.state = cluster.task.status === 'completed' ? 'deleted' : 'failed';
   } else if (method === 'DELETE') {
     cluster.hosts = hosts.filter(({ id }) => path !== `/v1/hosts/${id}`);
-  } else if (!path.endsWith('/backups')) {
+  } else if (!path.includes('/backups')) {
     if (path === '/v1/databases') {
       database.created_at = '2030-01-01T00:00:00Z';
       cluster.etcd.delete(`/database_specs/${database.id}`);

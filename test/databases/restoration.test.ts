@@ -72,7 +72,7 @@ test('restores the node that has backups, and copies the others from it', async 
     { name: 'n1', source_node: 'n2' },
     { name: 'n3', source_node: 'n2' },
   ]);
-  expect(cluster.changes.filter((change) => change.endsWith('/backups'))).toHaveLength(3);
+  expect(cluster.changes.filter((change) => change.includes('/backups'))).toHaveLength(3);
   expectExit(await reAdd(), 0, 'Already done');
 });
 

@@ -169,6 +169,13 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
     /Fix: finish it with its own bundle \(bash recover\.sh --recovery-host (\S+)\)/u,
     (situation, host) => addFlag(situation, '--recovery-host', host),
   ],
+  [
+    /no stack file to deploy\nFix: copy it to (.*), then run/u,
+    (situation, path) => {
+      changeWorld(`write_stack_file "$WORLD/disk/${situation.command.host}${path}"`);
+      return again(situation);
+    },
+  ],
   [/Fix: run this command on (\S+)/u, ({ command }, host) => [{ ...command, host }]],
   [
     /ERROR: (\S+) .*\nFix: .*To remove it anyway, stop its Control Plane/u,

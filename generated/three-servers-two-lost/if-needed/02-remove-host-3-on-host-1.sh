@@ -34,38 +34,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    2113   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2115   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2117   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2119   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   announce:  [rarely, if the cluster has kept its quorum]
 #     440   etcdctl put plan-recovery ...
 #   drop_membership:  [rarely, if --reattach is given]
-#    2260   docker service update --replicas 0 ... control-plane_host-3
-#    1853 ! etcdctl member remove <the member of host-3>
+#    2264   docker service update --replicas 0 ... control-plane_host-3
+#    1855 ! etcdctl member remove <the member of host-3>
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    1915   etcdctl put plan-recovery/restore/$database
-#    1167   etcdctl put plan-recovery/removed/$database
-#    1799 ! etcdctl user delete instance-<instance>
-#    2072 ! docker service rm <service>  (each one of $database)
-#    1405 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
-#    1385 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#    1917   etcdctl put plan-recovery/restore/$database
+#    1168   etcdctl put plan-recovery/removed/$database
+#    1801 ! etcdctl user delete instance-<instance>
+#    2074 ! docker service rm <service>  (each one of $database)
+#    1406 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
+#    1386 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   remove_database_hosts:
-#    2113   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2115   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1778 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
-#    2046 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2055   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    1167   etcdctl put plan-recovery/removed/$database
+#    2117   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2119   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1780 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
+#    2048 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2057   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    1168   etcdctl put plan-recovery/removed/$database
 #   revoke_removed_logins:
-#    1799 ! etcdctl user delete instance-<instance>
+#    1801 ! etcdctl user delete instance-<instance>
 #   retire_service:
-#    2260   docker service update --replicas 0 ... control-plane_host-3
+#    2264   docker service update --replicas 0 ... control-plane_host-3
 #   remove_host_entry:
-#    1167   etcdctl put plan-recovery/removed/<database>
-#    1835   etcdctl del plan-recovery/retired/host-3
-#    1837 ! DELETE http://192.168.104.1:3000/v1/hosts/host-3
-#    1853 ! etcdctl member remove <the member of host-3>
+#    1168   etcdctl put plan-recovery/removed/<database>
+#    1837   etcdctl del plan-recovery/retired/host-3
+#    1839 ! DELETE http://192.168.104.1:3000/v1/hosts/host-3
+#    1855 ! etcdctl member remove <the member of host-3>
 #   record_retirement:  [rarely, if --retire is given]
-#    1869   etcdctl put plan-recovery/retired/host-3
+#    1871   etcdctl put plan-recovery/retired/host-3
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -661,8 +661,8 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  RECORDED_MOVES=''
-  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
     require_valid_move "${move%%=*}" "${move#*=}"
@@ -1149,6 +1149,7 @@ get_database_tasks() {
 #   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded
 #   first_backups   the nodes that have a new backup repository, and no backup in it yet
+#   backup_tasks    for each of them, the backup that these scripts have started
 #   deleted         the complete spec of a database that had no node left, from the moment its deletion began
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
@@ -1446,7 +1447,8 @@ get_survivor_progress() {
       'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
     if [[ -z "${primary}" ]]; then
       progress='null'
-    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
+    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" \
+      2>"${SCRATCH}/query-error"); then
       warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
       progress='null'
     fi
@@ -2098,9 +2100,9 @@ query_instance() {
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
-run_beside_instance() {
+run_beside_instance() (
   local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines status=0
+  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
@@ -2110,6 +2112,8 @@ run_beside_instance() {
       .ContainerSpec.Image') || return
   mapfile -t options <<<"${option_lines}"
 
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
   # Change: docker service rm ${service}
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
@@ -2119,7 +2123,7 @@ run_beside_instance() {
     && docker_once service logs --raw "${service}" || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
-}
+)
 
 probe_service_task() {
   local service="$1"

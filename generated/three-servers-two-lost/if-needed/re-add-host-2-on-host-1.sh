@@ -30,25 +30,25 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   rebuild_database:
-#    2344   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2346   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    1900 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2209 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2218   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#     882   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1708 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2209 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2218   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#     882   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
-#     882   etcdctl put plan-recovery/removed/$database
-#    1735   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2209 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2218   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2057   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups  [if the database has backups]
+#    2360   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2362   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    1898 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2223 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2232   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#     883   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
+#    1706 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2223 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2232   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#     883   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
+#     883   etcdctl put plan-recovery/removed/$database
+#    1733   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2223 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2232   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2074   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
 #   verify_databases:
-#    2344   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2346   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2001   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2360   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2362   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1999   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -437,8 +437,8 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  RECORDED_MOVES=''
-  if has_moves; then RECORDED_MOVES=$(list_moves); fi
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
     require_valid_move "${move%%=*}" "${move#*=}"
@@ -864,6 +864,7 @@ list_stopped_instances() {
 #   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded
 #   first_backups   the nodes that have a new backup repository, and no backup in it yet
+#   backup_tasks    for each of them, the backup that these scripts have started
 #   deleted         the complete spec of a database that had no node left, from the moment its deletion began
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
@@ -1184,12 +1185,12 @@ print_deletion_commands() {
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
-die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable
+  root="${KEY_ROOT-$(get_key_root 2>/dev/null || get_key_root)}" || die_etcd_unreadable
   values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
@@ -1237,20 +1238,13 @@ get_state_query() {
 # Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer
-  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${SCRATCH}/error" </dev/null) \
+  local answer error_file="${SCRATCH}/error.${instance}"
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
     && jq -nc input <<<"${answer}" 2>/dev/null; then
     return 0
   fi
-  debug "could not query ${instance}: $(<"${SCRATCH}/error")"
+  debug "could not query ${instance}: $(<"${error_file}")"
   echo null
-}
-
-get_instance_state() {
-  local database="$1" instance="$2" database_name="$3"
-  local sql
-  sql=$(get_state_query)
-  ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
 }
 
 # Prints true if an instance has the commits of another, false if it lacks one, or null if that cannot be told.
@@ -1299,7 +1293,8 @@ get_survivor_progress() {
       'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
     if [[ -z "${primary}" ]]; then
       progress='null'
-    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
+    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" \
+      2>"${SCRATCH}/query-error"); then
       warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
       progress='null'
     fi
@@ -1393,17 +1388,16 @@ missing rows from the most complete node with pgEdge ACE (table-diff, then table
 #   is_contained   of a replica: whether the primary has its latest commits
 collect_evidence() {
   local database_file="$1"
-  local database name instances primaries instance database_resources
+  local database name instances primaries sql database_resources
   database=$(jq -r .id "${database_file}")
   # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
   database_resources=$(get_database_resources "${database}") || return
-  : >>"${SCRATCH}/evidence-${database}"
+  mkdir -p -- "${SCRATCH}/evidence-${database}"
+  : >>"${SCRATCH}/evidence-${database}/none"
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")
-  for instance in ${instances}; do
-    get_instance_state "${database}" "${instance}" "${name}" \
-      | add_evidence "${database}" "${instance}" state
-  done
+  sql=$(get_state_query)
+  ask_instances "${database}" "${instances}" state "${name}" "${sql}"
   primaries=$(get_evidence "${database}" | jq -r 'to_entries[] | select(.value.state.is_primary).key')
   if jq -e '.spec.nodes | length > 1' "${database_file}" >/dev/null; then
     collect_replication_evidence "${database}" "${name}" "${primaries}"
@@ -1413,9 +1407,21 @@ collect_evidence() {
   get_evidence "${database}"
 }
 
+# Asks all of the instances at once, and adds their answers to the evidence.
+ask_instances() (
+  local database="$1" instances="$2" subject="$3" database_name="$4" sql="$5"
+  local instance
+  for instance in ${instances}; do
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+      | add_evidence "${database}" "${instance}" "${subject}" &
+  done
+  wait
+)
+
 add_evidence() {
   local database="$1" instance="$2" subject="$3"
-  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' >>"${SCRATCH}/evidence-${database}"
+  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' \
+    >>"${SCRATCH}/evidence-${database}/${instance}"
 }
 
 # A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
@@ -1425,7 +1431,7 @@ get_evidence() {
   jq -sc 'reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
     | .[$key].first_sync_event //= $value.sync_event
     | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' \
-    "${SCRATCH}/evidence-${database}"
+    "${SCRATCH}/evidence-${database}"/*
 }
 
 # Prints SQL that returns a node's replicated tables with their sets, its subscriptions with the slot that each needs on
@@ -1446,21 +1452,12 @@ get_spock_query() {
 # read first, because one that is ahead of its provider would pass without receiving anything.
 collect_replication_evidence() {
   local database="$1" name="$2" primaries="$3"
-  local instance sql
+  local sql
   sql=$(get_spock_query)
-  for instance in ${primaries}; do
-    ask_instance "${database}" "${instance}" "${name}" "${sql}" \
-      | add_evidence "${database}" "${instance}" spock
-  done
-  for instance in ${primaries}; do
-    ask_instance "${database}" "${instance}" "${name}" "SELECT spock.sync_event() - '0/0'" \
-      | add_evidence "${database}" "${instance}" sync_event
-  done
+  ask_instances "${database}" "${primaries}" spock "${name}" "${sql}"
+  ask_instances "${database}" "${primaries}" sync_event "${name}" "SELECT spock.sync_event() - '0/0'"
   sql=$(get_progress_query)
-  for instance in ${primaries}; do
-    ask_instance "${database}" "${instance}" "${name}" "${sql}" \
-      | add_evidence "${database}" "${instance}" received
-  done
+  ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
 }
 
 # A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
@@ -1482,16 +1479,17 @@ collect_replica_evidence() {
 }
 
 # The archiver's counters say nothing on an idle database, so each primary closes a WAL segment and waits for it.
-collect_archive_evidence() {
+collect_archive_evidence() (
   local database_file="$1"
   local database primaries instance
   database=$(jq -r .id "${database_file}")
   primaries=$(get_evidence "${database}" \
     | jq -r 'to_entries[] | select(.value.state | .is_primary and .is_archiving).key')
   for instance in ${primaries}; do
-    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived
+    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived &
   done
-}
+  wait
+)
 
 # Prints true, false or null.
 prove_archiving() {
@@ -2041,28 +2039,44 @@ assign_new_repositories() {
 # Until its first backup, the WAL that a node archives cannot be restored.
 take_first_backups() {
   local database="$1"
-  local directory nodes node task
+  local directory nodes node
+  local -A task_of=()
   directory=$(get_database_directory "${database}")
-  nodes=$(jq -r '.first_backups // [] | unique[]' "${directory}/record.json")
-  if [[ -z "${nodes}" ]]; then return 0; fi
+  if ! jq -e '.first_backups[0]' "${directory}/record.json" >/dev/null; then return 0; fi
   get_database "${database}" >"${directory}/status.json" || die_unreadable "${database}"
   wait_for "${DEADLINE_API}" "the nodes of ${database}" ready probe_primaries "${database}" "${directory}/status.json"
-  echo '{"type": "full"}' >"${directory}/backup.json"
+  nodes=$(jq -rn 'input.first_backups as $nodes | input.spec.nodes[].name | select(IN($nodes[]))' \
+    "${directory}"/{record,status}.json)
   for node in ${nodes}; do
-    if jq -e --arg node "${node}" 'IN(.spec.nodes[].name; $node)' "${directory}/status.json" >/dev/null; then
-      info "Taking the first backup of node ${node} of database ${database}"
-      task=$(get_database_tasks "${database}" | jq -r --arg node "${node}" \
-        'map(select(.type == "node_backup" and .node_name == $node)) | last | select(.status == "running").task_id')
-      if [[ -z "${task}" ]]; then
-        # Change: POST ${RECOVERY_API}/v1/databases/${database}/nodes/<node>/backups
-        task=$(run_api_task POST "/v1/databases/${database}/nodes/${node}/backups" "${directory}/backup.json")
-      fi
-      wait_for_task "the backup of ${database} ${node}" "/v1/databases/${database}/tasks/${task}"
-      require_completed_task "the backup of ${database} ${node}"
-    fi
+    info "Taking the first backup of node ${node} of database ${database}"
+    task_of["${node}"]=$(start_first_backup "${database}" "${node}" "${#task_of[@]}")
+  done
+  for node in ${nodes}; do
+    wait_for_task "the backup of ${database} ${node}" "/v1/databases/${database}/tasks/${task_of["${node}"]}"
+    # shellcheck disable=SC2016  # jq variables
+    edit_removal_record "${database}" --arg node "${node}" 'del(.backup_tasks[$node])'
+    require_completed_task "the backup of ${database} ${node}"
     # shellcheck disable=SC2016  # jq variables
     edit_removal_record "${database}" --arg node "${node}" '.first_backups -= [$node]'
   done
+  edit_removal_record "${database}" 'del(.first_backups, .backup_tasks)'
+}
+
+# Prints the task, which an earlier run may have started. While one of these backups runs, the API needs force for the next.
+start_first_backup() {
+  local database="$1" node="$2" running="$3"
+  local directory task query=''
+  directory=$(get_database_directory "${database}")
+  task=$(jq -r --arg node "${node}" '.backup_tasks[$node] // empty' "${directory}/record.json")
+  if [[ -z "${task}" ]]; then
+    echo '{"type": "full"}' >"${directory}/backup.json"
+    if ((running > 0)); then query='?force=true'; fi
+    # Change: POST ${RECOVERY_API}/v1/databases/${database}/nodes/<node>/backups...
+    task=$(run_api_task POST "/v1/databases/${database}/nodes/${node}/backups${query}" "${directory}/backup.json")
+    # shellcheck disable=SC2016  # jq variables
+    edit_removal_record "${database}" --arg node "${node}" --arg task "${task}" '.backup_tasks[$node] = $task'
+  fi
+  echo "${task}"
 }
 
 list_requested_restorations() {
@@ -2329,9 +2343,9 @@ query_instance() {
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
-run_beside_instance() {
+run_beside_instance() (
   local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines status=0
+  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
@@ -2341,6 +2355,8 @@ run_beside_instance() {
       .ContainerSpec.Image') || return
   mapfile -t options <<<"${option_lines}"
 
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
   # Change: docker service rm ${service}
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
@@ -2350,7 +2366,7 @@ run_beside_instance() {
     && docker_once service logs --raw "${service}" || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
-}
+)
 
 probe_service_task() {
   local service="$1"

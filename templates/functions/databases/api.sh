@@ -57,6 +57,7 @@ list_stopped_instances() {
 #   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded
 #   first_backups   the nodes that have a new backup repository, and no backup in it yet
+#   backup_tasks    for each of them, the backup that these scripts have started
 #   deleted         the complete spec of a database that had no node left, from the moment its deletion began
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {

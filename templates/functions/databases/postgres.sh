@@ -34,12 +34,12 @@ get_state_query() {
 # Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer
-  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${SCRATCH}/error" </dev/null) \
+  local answer error_file="${SCRATCH}/error.${instance}"
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
     && jq -nc input <<<"${answer}" 2>/dev/null; then
     return 0
   fi
-  debug "could not query ${instance}: $(<"${SCRATCH}/error")"
+  debug "could not query ${instance}: $(<"${error_file}")"
   echo null
 }
 

@@ -34,7 +34,8 @@ get_survivor_progress() {
       'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
     if [[ -z "${primary}" ]]; then
       progress='null'
-    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" 2>"${SCRATCH}/query-error"); then
+    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" \
+      2>"${SCRATCH}/query-error"); then
       warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
       progress='null'
     fi

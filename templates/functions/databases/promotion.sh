@@ -8,6 +8,8 @@ release_promotion_holds() {
   resume_stopped_instances
   readmit_instances
   scopes=$(list_recorded_holds)
+  if [[ -z "${scopes}" ]]; then return 0; fi
+  KEY_ROOT=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable # saves a login for each later read
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   # In rounds, so that no node waits for the instances of another.
   while [[ -n "${scopes}" ]]; do
@@ -17,7 +19,7 @@ release_promotion_holds() {
       settle_hold "${scope}" "${verdict}"
       scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
     done
-    if [[ -n "${scopes}" ]]; then sleep 1; fi
+    if [[ -n "${scopes}" ]]; then sleep 0.3; fi
   done
 }
 

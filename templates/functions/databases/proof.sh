@@ -10,17 +10,16 @@
 #   is_contained   of a replica: whether the primary has its latest commits
 collect_evidence() {
   local database_file="$1"
-  local database name instances primaries instance database_resources
+  local database name instances primaries sql database_resources
   database=$(jq -r .id "${database_file}")
   # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
   database_resources=$(get_database_resources "${database}") || return
-  : >>"${SCRATCH}/evidence-${database}"
+  mkdir -p -- "${SCRATCH}/evidence-${database}"
+  : >>"${SCRATCH}/evidence-${database}/none"
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")
-  for instance in ${instances}; do
-    get_instance_state "${database}" "${instance}" "${name}" \
-      | add_evidence "${database}" "${instance}" state
-  done
+  sql=$(get_state_query)
+  ask_instances "${database}" "${instances}" state "${name}" "${sql}"
   primaries=$(get_evidence "${database}" | jq -r 'to_entries[] | select(.value.state.is_primary).key')
   if jq -e '.spec.nodes | length > 1' "${database_file}" >/dev/null; then
     collect_replication_evidence "${database}" "${name}" "${primaries}"
@@ -30,9 +29,21 @@ collect_evidence() {
   get_evidence "${database}"
 }
 
+# Asks all of the instances at once, and adds their answers to the evidence.
+ask_instances() (
+  local database="$1" instances="$2" subject="$3" database_name="$4" sql="$5"
+  local instance
+  for instance in ${instances}; do
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+      | add_evidence "${database}" "${instance}" "${subject}" &
+  done
+  wait
+)
+
 add_evidence() {
   local database="$1" instance="$2" subject="$3"
-  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' >>"${SCRATCH}/evidence-${database}"
+  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' \
+    >>"${SCRATCH}/evidence-${database}/${instance}"
 }
 
 # A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
@@ -42,7 +53,7 @@ get_evidence() {
   jq -sc 'reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
     | .[$key].first_sync_event //= $value.sync_event
     | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' \
-    "${SCRATCH}/evidence-${database}"
+    "${SCRATCH}/evidence-${database}"/*
 }
 
 # Prints SQL that returns a node's replicated tables with their sets, its subscriptions with the slot that each needs on
@@ -63,21 +74,12 @@ get_spock_query() {
 # read first, because one that is ahead of its provider would pass without receiving anything.
 collect_replication_evidence() {
   local database="$1" name="$2" primaries="$3"
-  local instance sql
+  local sql
   sql=$(get_spock_query)
-  for instance in ${primaries}; do
-    ask_instance "${database}" "${instance}" "${name}" "${sql}" \
-      | add_evidence "${database}" "${instance}" spock
-  done
-  for instance in ${primaries}; do
-    ask_instance "${database}" "${instance}" "${name}" "SELECT spock.sync_event() - '0/0'" \
-      | add_evidence "${database}" "${instance}" sync_event
-  done
+  ask_instances "${database}" "${primaries}" spock "${name}" "${sql}"
+  ask_instances "${database}" "${primaries}" sync_event "${name}" "SELECT spock.sync_event() - '0/0'"
   sql=$(get_progress_query)
-  for instance in ${primaries}; do
-    ask_instance "${database}" "${instance}" "${name}" "${sql}" \
-      | add_evidence "${database}" "${instance}" received
-  done
+  ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
 }
 
 # A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
@@ -99,16 +101,17 @@ collect_replica_evidence() {
 }
 
 # The archiver's counters say nothing on an idle database, so each primary closes a WAL segment and waits for it.
-collect_archive_evidence() {
+collect_archive_evidence() (
   local database_file="$1"
   local database primaries instance
   database=$(jq -r .id "${database_file}")
   primaries=$(get_evidence "${database}" \
     | jq -r 'to_entries[] | select(.value.state | .is_primary and .is_archiving).key')
   for instance in ${primaries}; do
-    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived
+    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived &
   done
-}
+  wait
+)
 
 # Prints true, false or null.
 prove_archiving() {

@@ -46,26 +46,42 @@ assign_new_repositories() {
 # Until its first backup, the WAL that a node archives cannot be restored.
 take_first_backups() {
   local database="$1"
-  local directory nodes node task
+  local directory nodes node
+  local -A task_of=()
   directory=$(get_database_directory "${database}")
-  nodes=$(jq -r '.first_backups // [] | unique[]' "${directory}/record.json")
-  if [[ -z "${nodes}" ]]; then return 0; fi
+  if ! jq -e '.first_backups[0]' "${directory}/record.json" >/dev/null; then return 0; fi
   get_database "${database}" >"${directory}/status.json" || die_unreadable "${database}"
   wait_for "${DEADLINE_API}" "the nodes of ${database}" ready probe_primaries "${database}" "${directory}/status.json"
-  echo '{"type": "full"}' >"${directory}/backup.json"
+  nodes=$(jq -rn 'input.first_backups as $nodes | input.spec.nodes[].name | select(IN($nodes[]))' \
+    "${directory}"/{record,status}.json)
   for node in ${nodes}; do
-    if jq -e --arg node "${node}" 'IN(.spec.nodes[].name; $node)' "${directory}/status.json" >/dev/null; then
-      info "Taking the first backup of node ${node} of database ${database}"
-      task=$(get_database_tasks "${database}" | jq -r --arg node "${node}" \
-        'map(select(.type == "node_backup" and .node_name == $node)) | last | select(.status == "running").task_id')
-      if [[ -z "${task}" ]]; then
-        # Change: POST ${RECOVERY_API}/v1/databases/${database}/nodes/<node>/backups
-        task=$(run_api_task POST "/v1/databases/${database}/nodes/${node}/backups" "${directory}/backup.json")
-      fi
-      wait_for_task "the backup of ${database} ${node}" "/v1/databases/${database}/tasks/${task}"
-      require_completed_task "the backup of ${database} ${node}"
-    fi
+    info "Taking the first backup of node ${node} of database ${database}"
+    task_of["${node}"]=$(start_first_backup "${database}" "${node}" "${#task_of[@]}")
+  done
+  for node in ${nodes}; do
+    wait_for_task "the backup of ${database} ${node}" "/v1/databases/${database}/tasks/${task_of["${node}"]}"
+    # shellcheck disable=SC2016  # jq variables
+    edit_removal_record "${database}" --arg node "${node}" 'del(.backup_tasks[$node])'
+    require_completed_task "the backup of ${database} ${node}"
     # shellcheck disable=SC2016  # jq variables
     edit_removal_record "${database}" --arg node "${node}" '.first_backups -= [$node]'
   done
+  edit_removal_record "${database}" 'del(.first_backups, .backup_tasks)'
+}
+
+# Prints the task, which an earlier run may have started. While one of these backups runs, the API needs force for the next.
+start_first_backup() {
+  local database="$1" node="$2" running="$3"
+  local directory task query=''
+  directory=$(get_database_directory "${database}")
+  task=$(jq -r --arg node "${node}" '.backup_tasks[$node] // empty' "${directory}/record.json")
+  if [[ -z "${task}" ]]; then
+    echo '{"type": "full"}' >"${directory}/backup.json"
+    if ((running > 0)); then query='?force=true'; fi
+    # Change: POST ${RECOVERY_API}/v1/databases/${database}/nodes/<node>/backups...
+    task=$(run_api_task POST "/v1/databases/${database}/nodes/${node}/backups${query}" "${directory}/backup.json")
+    # shellcheck disable=SC2016  # jq variables
+    edit_removal_record "${database}" --arg node "${node}" --arg task "${task}" '.backup_tasks[$node] = $task'
+  fi
+  echo "${task}"
 }

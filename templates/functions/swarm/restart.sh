@@ -20,7 +20,8 @@ restart_stale_clients() {
 }
 
 # Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A held server is
-# restarted under every policy, because Swarm cannot remove a hold in any other way.
+# restarted under every policy, because Swarm cannot remove a hold in any other way. A server that has joined as a new
+# one has never seen the old cluster, so a rolling restart leaves it out, and also this host if all others are new.
 select_restarts() {
   local policy="$1"
   local host saved_delay
@@ -37,11 +38,15 @@ select_restarts() {
     saved_delay=$(get_saved_restart_delay "${SERVICE_OF["${host}"]}")
     if [[ -n "${saved_delay}" ]] || has_marker "restarting.${host}"; then
       RESTARTS+=("${host}")
-    elif [[ "${policy}" != 'none' ]] && has_marker started && ! has_marker "restarted.${host}"; then
+    elif ! has_marker started || has_marker "restarted.${host}"; then
+      continue
+    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && has_restarts; }; then
       RESTARTS+=("${host}")
     fi
   done
 }
+
+has_restarts() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
 
 # Restarts hosts together, once every voter is healthy.
 restart_hosts() {

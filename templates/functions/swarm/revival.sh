@@ -84,7 +84,7 @@ count_other_managers() {
   listing=$(get_docker_info '.Swarm | .NodeID as $own
     | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 2 "${other_managers[@]}" | wc -l)
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 
@@ -170,13 +170,15 @@ stop_database_containers() (
 )
 
 # Leaves the container to Docker unless its Postgres is known to have stopped. The wait is short, because the other
-# databases are down meanwhile.
+# databases are down meanwhile. A replica can hang while it looks up its lost primary, and has no checkpoint to write.
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
-  # Change: docker exec ... <container> sh -c pg_ctl stop --mode fast ... (each Postgres on ${HOST})
-  run with_timeout 4 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
-    sh -c 'pg_ctl stop --mode fast --timeout 2; pg_ctl status' || status=$?
+  local stop='pg_ctl stop --mode fast --timeout 2'
+  stop+=' || { test -e /opt/pgedge/data/pgdata/standby.signal && pg_ctl stop --mode immediate --timeout 1; }'
+  # Change: docker exec ... <container> sh -c pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate for a replica that hangs)
+  run with_timeout 5 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
+    sh -c "${stop}; pg_ctl status" || status=$?
   # Change: docker kill <container> (once its Postgres has stopped)
   if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
 }

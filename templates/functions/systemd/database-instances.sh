@@ -36,10 +36,10 @@ query_instance() {
   if has_moves; then connection=$(replace_former_addresses . <<<"${connection}"); fi
   for name in ca_cert superuser_cert superuser_key; do
     jq -er --arg id "${instance}" --arg name "${name}" '.["common.postgres_certs"][$id][$name]' <<<"${resources}" \
-      | base64 -d >"${SCRATCH}/${name}" || return
+      | base64 -d >"${SCRATCH}/${instance}.${name}" || return
   done
   for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path+=":${directory}"; done
-  PATH="${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${SCRATCH}/ca_cert" \
-    PGSSLCERT="${SCRATCH}/superuser_cert" PGSSLKEY="${SCRATCH}/superuser_key" \
+  PATH="${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${SCRATCH}/${instance}.ca_cert" \
+    PGSSLCERT="${SCRATCH}/${instance}.superuser_cert" PGSSLKEY="${SCRATCH}/${instance}.superuser_key" \
     with_timeout 30 psql -XAtw -d "${connection} user=pgedge sslmode=verify-ca connect_timeout=10" -c "${sql}"
 }

@@ -21,8 +21,8 @@ import {
  */
 const moments: readonly { readonly name: string; readonly after: RegExp }[] = [
   { name: 'the snapshot had begun', after: /run: cp -a .*\n.+/ },
-  { name: 'the revival of the Swarm had begun', after: /run: docker swarm init / },
-  { name: 'the Swarm was revived', after: /run: docker service scale / },
+  { name: 'the revival of the Swarm had begun', after: /run: docker_once swarm init / },
+  { name: 'the Swarm was revived', after: /run: docker_retry service scale / },
   { name: 'its container was stopped', after: /== 1\.3 Keep the other servers stopped/ },
 ];
 

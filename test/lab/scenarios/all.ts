@@ -22,6 +22,7 @@ import { damagedSurvivor } from './28-damaged-survivor.ts';
 import { encryptedBackup } from './29-encrypted-backup.ts';
 import { ordinarySite } from './30-ordinary-site.ts';
 import { staleBackup } from './31-stale-backup.ts';
+import { manyDatabases } from './32-many-databases.ts';
 import { losses } from './losses.ts';
 
 const all: readonly Scenario[] = [
@@ -51,6 +52,7 @@ const all: readonly Scenario[] = [
   encryptedBackup,
   ordinarySite,
   staleBackup,
+  manyDatabases,
 ];
 
 export const scenarios: readonly Scenario[] = [...all].sort(

@@ -167,7 +167,7 @@ async function keepSwarm(stage: Stage): Promise<Outcome> {
     { name: 'manager-5', number: 22 },
   ];
   const outcome = await loseAndRecover(stage, { extraManagers });
-  if (outcome.operator.runs.some(({ output }) => output.includes('run: docker swarm init'))) {
+  if (outcome.operator.runs.some(({ output }) => output.includes('run: docker_once swarm init'))) {
     throw new Error('a new Swarm was created although the old one had its quorum');
   }
   return { ...outcome, proofs: [...outcome.proofs, 'the Swarm was left as it was'] };

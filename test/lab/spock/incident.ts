@@ -17,7 +17,12 @@ export type Site = {
   readonly databases: readonly Database[];
 };
 
-type Command = { readonly host: string; readonly at: number; readonly output: string };
+type Command = {
+  readonly host: string;
+  readonly at: number;
+  readonly seconds: number;
+  readonly output: string;
+};
 
 export type Incident = Awaited<ReturnType<typeof startIncident>>;
 
@@ -48,7 +53,7 @@ export async function startIncident(site: Site, name: string) {
     const { status, stdout, seconds } = await attempt(hostOf(cluster, host).machine, argv, {
       timeout: 1800,
     });
-    commands.push({ host, at, output: stdout });
+    commands.push({ host, at, seconds, output: stdout });
     const summary = `${host}# ${command} (status ${status}, ${seconds.toFixed(0)} s)`;
     stage.note(summary);
     await appendFile(transcript, `${summary}\n${stdout}\n`);

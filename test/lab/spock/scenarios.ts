@@ -1,9 +1,9 @@
 // Recoveries of a real Control Plane with real Spock databases. They exist only if there is a Postgres image.
 
 import assert from 'node:assert/strict';
-import { type Cluster, stackFile } from '../cluster.ts';
+import { type Cluster, hostOf, stackFile } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
-import { carry, compileHealthyBundle } from '../operator.ts';
+import { carry, compileHealthyBundle, readRecoveryLog } from '../operator.ts';
 import type { Outcome, Scenario, Stage } from '../stage.ts';
 import { createSpockCluster } from './cluster.ts';
 import { createDatabase, type Database } from './databases.ts';
@@ -11,6 +11,7 @@ import { startIncident } from './incident.ts';
 import { promotions } from './promotions.ts';
 import { replacements } from './replace.ts';
 import { type Situation, situations } from './situations.ts';
+import { measureTaskTime } from './task-time.ts';
 
 const usualDatabases: readonly Database[] = [
   {
@@ -55,7 +56,10 @@ export async function playSituation(
   const table = commands
     .map(({ output }) => findTable(output))
     .findLast((lines) => lines.length > 0);
-  const proofs = [...results.map(({ text }) => text), ...(table ?? [])];
+  const scriptTime = commands.reduce((sum, command) => sum + command.seconds, 0);
+  const taskTime = measureTaskTime(await readRecoveryLog(hostOf(cluster, 'host-1')));
+  const time = `${scriptTime.toFixed(0)} s in ${commands.length} commands, of which ${taskTime} s in the Control Plane's tasks`;
+  const proofs = [...results.map(({ text }) => text), ...(table ?? []), time];
   // Replication is asynchronous, so a lost disk can take its last commit with it.
   const tolerated = cluster.hosts.filter(({ machine }) => machine.power.disks > 1).length;
   const behind = results.filter(({ missing }) => missing > tolerated).map(({ label }) => label);

@@ -98,8 +98,7 @@ install_unit() {
 
 # The saved snapshot and the stack file that the inventory names.
 write_recovery_files() {
-  local host disk path service
-  local -a stack=('services:')
+  local host disk path
   take host recovery
   disk="${WORLD}/disk/${host}"
   take path snapshot-file
@@ -108,12 +107,17 @@ write_recovery_files() {
     pin_snapshot "${disk}${path}"
   fi
   take path stack-file
-  [[ -n "${path}" ]] || return 0
+  if [[ -n "${path}" ]]; then write_stack_file "${disk}${path}"; fi
+}
+
+write_stack_file() {
+  local file="$1" host service
+  local -a stack=('services:')
   for host in "${HOSTS[@]}"; do
     take service "host/${host}/service"
     stack+=("  ${service#*_}:" '    deploy:' '      placement:' '        constraints:' "          - node.id==nd1x${host//-/}")
   done
-  write_file "${disk}${path}" "${stack[@]}"
+  write_file "${file}" "${stack[@]}"
 }
 
 # From now on the fake sha256sum gives this file the checksum that the inventory names.

@@ -5,6 +5,8 @@ create_suite() {
   local repository="$1" static_bash="$1/.cache/jq-1.7/usr/bin/bash-static"
   mkdir -p "${WORLD_SUITE}"/{bin,ca,holders,machine,played,tools}
   cp -r -- "${repository}/test/scripts/world" "${WORLD_SUITE}/"
+  # Every faked call parses these files. Line numbers stay as they are.
+  find "${WORLD_SUITE}/world" \( -name '*.bash' -o -name fake \) -exec sed -i -E '2,$ s/^ *(#.*)?//' '{}' +
   install_commands
   bash "${repository}/test/scripts/quick-jq.sh" "${WORLD_SUITE}/jq" "${WORLD_SUITE}/tools/jq"
   if [[ -e "${static_bash}" ]]; then cp -- "${static_bash}" "${WORLD_SUITE}/tools/bash"; fi
@@ -19,7 +21,7 @@ install_commands() {
   local -a wrapped=(chcon chmod chown cp date df find flock getent install ln mkdir mv openssl rm rmdir sha256sum sleep tee
     timeout touch)
   local -a real=(age awk base64 basename bash cat cmp comm cut diff dirname du env findmnt grep gzip head
-    ionice jq mkfifo mktemp od paste readlink realpath renice sed setpriv sort stat sync tail tar tr uniq wc xargs)
+    ionice jq mkfifo mktemp mountpoint od paste readlink realpath renice sed setpriv sort stat sync tail tar tr uniq wc xargs)
   paths=$(PATH="${PATH}:/usr/sbin" type -P "${real[@]}" "${wrapped[@]}" chroot mount sha1sum unshare)
   xargs -d '\n' cp -L -t "${WORLD_SUITE}/tools" <<<"${paths}"
   ln -s -t "${WORLD_SUITE}/bin" "${real[@]/#/${WORLD_SUITE}/tools/}"
