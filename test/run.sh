@@ -14,6 +14,8 @@ fi
 
 bash test/prerequisites.sh
 mkdir -p .cache
+# Compiling makes many short-lived objects, and a larger young generation collects them in a fraction of the time.
+export NODE_OPTIONS="--max-semi-space-size=64 ${NODE_OPTIONS:-}"
 passed=0
 failed=0
 announce() { printf '\n== %s (after %d s)\n' "$1" "${SECONDS}"; }

@@ -37,55 +37,55 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    2872   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2874   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2873   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2875   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    2415   etcdctl put plan-recovery/restore/$database
+#    2416   etcdctl put plan-recovery/restore/$database
 #     968   etcdctl put plan-recovery/removed/$database
-#    2186 ! etcdctl user delete instance-<instance>
-#    2822 ! docker service rm <service>  (each one of $database)
+#    2187 ! etcdctl user delete instance-<instance>
+#    2823 ! docker service rm <service>  (each one of $database)
 #    1334 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
 #    1314 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   restore_from_repository:  [rarely, if --restore-database was given]
-#    2522   etcdctl del plan-recovery/restore/$database
+#    2523   etcdctl del plan-recovery/restore/$database
 #    1314 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
-#    2562   etcdctl put plan-recovery/restore/$database
-#    2564   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
-#    2872   docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]
-#    2874   docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2563   etcdctl put plan-recovery/restore/$database
+#    2565   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
+#    2873   docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]
+#    2875   docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #     968   etcdctl put plan-recovery/removed/$database
-#    2872   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2874   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2175 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2727 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2736   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    1943 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2727 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2736   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    1970   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2727 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2736   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2394   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
+#    2873   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2875   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2176 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2728 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2737   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    1944 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2728 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2737   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1971   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2728 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2737   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2395   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
 #   rebuild_database:
-#    2872   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2874   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2175 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2727 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2736   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2873   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2875   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2176 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2728 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2737   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
 #     968   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1943 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2727 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2736   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1944 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2728 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2737   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
 #     968   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
 #     968   etcdctl put plan-recovery/removed/$database
-#    1970   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2727 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2736   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2394   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
+#    1971   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2728 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2737   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2395   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
 #   verify_databases:
-#    2872   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2874   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2290   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2873   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2875   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2291   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1924,7 +1924,8 @@ describe_addition() {
     ($hosts / ",") as $hosts
     | [.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $hosts[]))
       | if .service_id then "service \(.service_id)"
-        elif has("source_node") | not then "a replica of \(.name)"
+        elif has("source_node") | not then
+          if .host_ids - $hosts == [] then "node \(.name), which an earlier run has begun" else "a replica of \(.name)" end
         else "node \(.name), copied from \(.source_node)"
           + if .backup_config.repositories[0] then ", with a new backup repository" else "" end end] as $parts
     | if $hosts == [] then "Update the etcd members in the Patroni configuration of database \($database)"

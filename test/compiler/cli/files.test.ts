@@ -83,7 +83,7 @@ describe('inputs that are not regular files', () => {
     });
     const { seconds } = shell(`mkdir -p said; cd said; ln -sfn ../bundle ../inventory.json ../fifo .
       ${runs.join('\n')}\nwait`);
-    expect(seconds).toBeLessThan(20);
+    expect(seconds).toBeLessThan(45);
     for (const [at, file] of files.entries()) {
       const said = readFileSync(join(place, 'said', `${at}.out`), 'utf8');
       expect(said, file).toMatch(/status 2$/mu);

@@ -22,6 +22,7 @@ const snapshotFile = '/root/backup/snapshot.db';
 
 export const totalLoss: Scenario = {
   name: '3',
+  extra: true,
   title: 'total loss: a new machine, a saved snapshot, a new Swarm; two disks come back',
   generation: '0.9',
   run: async (stage) => {

@@ -24,6 +24,7 @@ import { survivors } from '../stale.ts';
 
 export const staleSurvivor: Scenario = {
   name: '14',
+  extra: true,
   title: '5 servers, 3 lost; a stale survivor must stop, the fresh one recovers',
   generation: '0.9',
   long: true,

@@ -16,6 +16,7 @@ import {
 
 export const secondDisaster: Scenario = {
   name: '16',
+  extra: true,
   title: 'a second disaster after a closed recovery: the same bundle, no option',
   generation: '0.9',
   long: true,

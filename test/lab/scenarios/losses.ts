@@ -70,6 +70,7 @@ export const losses: readonly Scenario[] = [
   },
   {
     name: '5',
+    extra: true,
     title: '5 servers, 3 lost, 2 clients, 1 lost; a space in the path, other ports',
     generation: '0.9',
     long: true,
