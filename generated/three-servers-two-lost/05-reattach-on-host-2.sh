@@ -21,28 +21,28 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#    2407   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    2478 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    2389   POST http://docker/swarm/join  (on Docker's socket)
+#    2408   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    2479 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    2390   POST http://docker/swarm/join  (on Docker's socket)
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
-#    2510   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    2513 ! docker node demote <old node>
-#    2515 ! docker node rm --force <old node>
+#    2514   docker service update ... --constraint-add node.id==<node> control-plane_host-2
+#    2517 ! docker node demote <old node>
+#    2519 ! docker node rm --force <old node>
 #   leave_old_cluster:
-#    2645   docker kill <container>  (of control-plane_host-2)
+#    2649   docker kill <container>  (of control-plane_host-2)
 #     520   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
 #     260   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
 #     587   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
 #   apply_new_address:  [rarely, if this host has moved]
-#    2459   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
+#    2460   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
 #   repoint_instances:  [rarely, if this host or the recovery host has moved]
 #    1091   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    2487   docker stop <container>  (of that instance, if it is running)
+#    2488   docker stop <container>  (of that instance, if it is running)
 #   start_member:
-#    2659   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
+#    2663   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
-#    2141   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2092   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2142   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2093   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
 #    1412   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
@@ -50,21 +50,21 @@
 #    1577   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
 #    1580   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
 #    1582   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2271   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2297   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1955   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1957   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1899   etcdctl user grant-role instance-<instance> ...
-#    1901   etcdctl del plan-recovery/quarantine/<instance>
-#    2049   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2051   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1758   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    2272   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2298   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1956   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1958   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1900   etcdctl user grant-role instance-<instance> ...
+#    1902   etcdctl del plan-recovery/quarantine/<instance>
+#    2050   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2052   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1759   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
 #    1612   etcdctl del plan-recovery/holds/<node>
-#    1839   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1841   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2284   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1839   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1841   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1840   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1842   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2285   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1840   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1842   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #    1599 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -1646,6 +1646,7 @@ release_promotion_holds() {
   if [[ -z "${scopes}" ]]; then return 0; fi
   KEY_ROOT=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable # saves a login for each later read
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  if is_unknown_to_postgres; then deadline=0; fi
   # In rounds, so that no node waits for the instances of another.
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
@@ -2487,6 +2488,9 @@ restart_running_instance() {
   # Change: docker stop <container> (of that instance, if it is running)
   for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
 }
+
+# Queries come from a database's own network, whose addresses do not change.
+is_unknown_to_postgres() { false; }
 
 # Prints the node ID in a service's constraints, or nothing.
 get_pinned_node() {

@@ -2393,14 +2393,14 @@ require_deployable_stack() {
 # Docker can check a stack file since release 23, but only if the files that it names are installed.
 require_valid_stack_syntax() {
   local file="$1" paths="$2" fix="$3"
-  local deployed path error status=0 unknown_flag=125
+  local deployed path text error status=0 unknown_flag=125
   deployed=$(get_stack_file)
   while IFS= read -r path; do
     if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
   done <<<"${paths}"
   deployed=$(get_existing_parent "${deployed%/*}")
-  error=$(cd -- "${deployed}" && add_stack_version "${file}" \
-    | docker_once stack config --compose-file - 2>&1 >/dev/null) || status="$?"
+  text=$(add_stack_version "${file}")
+  error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 

@@ -45,3 +45,6 @@ restart_running_instance() {
   # Change: docker stop <container> (of that instance, if it is running)
   for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
 }
+
+# Queries come from a database's own network, whose addresses do not change.
+is_unknown_to_postgres() { false; }

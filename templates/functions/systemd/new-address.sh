@@ -24,3 +24,6 @@ restart_running_instance() {
   # Change: systemctl try-restart patroni-<instance>
   run systemctl try-restart "patroni-${instance}"
 }
+
+# Instances that returned before this host still have its former address in pg_hba.conf, so waiting for them is futile.
+is_unknown_to_postgres() { has_moved "${HOST}" && [[ "${HOST}" != "${RECOVERY_HOST}" ]]; }

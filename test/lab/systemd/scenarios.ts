@@ -295,6 +295,12 @@ async function moveSiteWithDatabase(incident: Incident): Promise<void> {
   for (const host of servers) {
     await until(`the row on ${host.id}`, 60, async () => (await countRows(host)) === '1' || null);
   }
+  const slots = "select count(*) from pg_replication_slots where slot_type = 'logical'";
+  await until(
+    'the slot on the replica',
+    180,
+    async () => (await runSql(servers[1], slots)) === '1' || null,
+  );
   await Promise.all(servers.map((host) => powerCut(host.machine)));
   for (const host of servers) await moveHost(host);
   await bootAll(servers);
