@@ -26,17 +26,17 @@
 #     177   etcdctl alarm disarm  [rarely, if etcd had reached its quota]
 #     143   etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)
 #   hold_promotions:  [if a database node has replicas]
-#    1414   etcdctl put plan-recovery/holds/<node> ...
-#    1416   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
-#    1419   etcdctl del --prefix /patroni/<node>/members/
-#    1421   etcdctl del /patroni/<node>/failover
-#    1441   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1443   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1421   etcdctl put plan-recovery/holds/<node> ...
+#    1423   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
+#    1426   etcdctl del --prefix /patroni/<node>/members/
+#    1428   etcdctl del /patroni/<node>/failover
+#    1448   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1450   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #   reissue_server_certificate:  [rarely, if this host has moved]
-#    1120   write certificates/etcd-server.crt...  (signed for the new address; the original is kept)
+#    1104   write certificates/etcd-server.crt...  (signed for the new address; the original is kept)
 #   repoint_instances:  [rarely, if this host has moved]
-#    1138   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    1520   docker stop <container>  (of that instance, if it is running)
+#    1146   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
+#    1527   docker stop <container>  (of that instance, if it is running)
 #   invalidate_auth_tokens:
 #     153   etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)
 #   stop_restored_etcd:
@@ -1100,49 +1100,56 @@ covers_address() {
 
 is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
 
-# Signs this host's key again, for the names that it had and its new address. Other servers get a new certificate when
-# they rejoin. The CA's key passes from etcd to openssl through a pipe.
-reissue_server_certificate() {
-  local names certificate="${SCRATCH}/etcd-server.crt" serial
-  names=$(openssl x509 -noout -ext subjectAltName -in certificates/etcd-server.crt \
-    | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
+# Other servers get a new certificate when they rejoin.
+# Change: write certificates/etcd-server.crt... (signed for the new address; the original is kept)
+reissue_server_certificate() { reissue_certificate certificates/etcd-server; }
+
+# Signs the key in PATH.key again, for the names in PATH.crt and this host's new address. The CA's key passes from etcd
+# to openssl through a pipe.
+reissue_certificate() {
+  local path="$1"
+  local names serial
+  names=$(openssl x509 -noout -ext subjectAltName -in "${path}.crt" | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
   printf '%s\n' 'keyUsage=critical,digitalSignature,keyEncipherment' 'extendedKeyUsage=serverAuth,clientAuth' \
     "subjectAltName=${names},IP:${ADDRESS}" >"${SCRATCH}/extensions"
-  openssl x509 -x509toreq -in certificates/etcd-server.crt -signkey certificates/etcd-server.key \
-    -out "${SCRATCH}/request" &>/dev/null
+  openssl x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" -out "${SCRATCH}/request" &>/dev/null
   serial=$(openssl rand -hex 15)
   if ! get_stored_value /root_ca | jq -r '.key_pem | @base64d' \
     | openssl x509 -req -in "${SCRATCH}/request" -extfile "${SCRATCH}/extensions" -sha256 -days 7300 \
       -set_serial "0x${serial}" -CA certificates/ca.crt -CAkey /dev/stdin \
-      -out "${certificate}" 2>"${SCRATCH}/error"; then
-    die 75 "could not sign a certificate with the CA in the restored etcd: $(<"${SCRATCH}/error")" 'run this script again'
+      -out "${SCRATCH}/certificate" 2>"${SCRATCH}/error"; then
+    die 75 "could not sign ${path}.crt with the CA in etcd: $(<"${SCRATCH}/error")" 'run this script again'
   fi
-  # Change: write certificates/etcd-server.crt... (signed for the new address; the original is kept)
-  rewrite_file certificates/etcd-server.crt <"${certificate}"
+  rewrite_file "${path}.crt" <"${SCRATCH}/certificate"
 }
 
 # Patroni cannot find etcd if the recovery host has moved, nor its own node if this host has.
 must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
 
-# The Control Plane corrects patroni.yaml only in an update, which needs a primary, which needs etcd. Patroni reads the
-# etcd members only when it starts.
+# The Control Plane corrects an instance's files only in an update, which needs a primary, which needs etcd. Patroni
+# reads the etcd members only when it starts.
 repoint_instances() {
-  local files file instance corrected
+  local files file
   files=$(list_patroni_configs)
   while IFS= read -r file; do
-    if [[ ! -f "${file}" ]]; then continue; fi
-    instance="${file%/configs/*}" instance="${instance##*/}"
-    corrected=$(replace_former_addresses . <"${file}")
-    if [[ "${corrected}" != "$(<"${file}")" ]]; then
-      run touch -- "plan-recovery/repointing.${instance}"
-      # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
-      rewrite_file "${file}" <<<"${corrected}"
-    fi
-    if [[ -e "plan-recovery/repointing.${instance}" ]]; then
-      restart_running_instance "${instance}" </dev/null
-      run rm -- "plan-recovery/repointing.${instance}"
-    fi
+    if [[ -f "${file}" ]]; then repoint_instance "${file%/configs/*}" </dev/null; fi
   done <<<"${files}"
+}
+
+repoint_instance() {
+  local directory="$1"
+  local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
+  corrected=$(replace_former_addresses . <"${file}")
+  if [[ "${corrected}" != "$(<"${file}")" ]]; then
+    run touch -- "${marker}"
+    corrected=$(admit_moved_hosts <<<"${corrected}")
+    # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
+    rewrite_file "${file}" <<<"${corrected}"
+  fi
+  if [[ ! -e "${marker}" ]]; then return 0; fi
+  renew_instance_certificate "${directory}"
+  restart_running_instance "${directory##*/}"
+  run rm -- "${marker}"
 }
 
 # Markers are entries of RUN_DIR that record how far a recovery has come on this host:
@@ -1520,6 +1527,12 @@ restart_running_instance() {
   # Change: docker stop <container> (of that instance, if it is running)
   for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
 }
+
+# Instances talk to each other on their database's own network, whose addresses do not change.
+admit_moved_hosts() { cat; }
+
+# Its certificate has only its name on that network.
+renew_instance_certificate() { :; }
 
 # Prints the state of the node that a service runs on: ready, down or unknown.
 probe_service_node() {

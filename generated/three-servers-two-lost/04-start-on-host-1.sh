@@ -20,15 +20,15 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_service:
-#    2391   docker service update --replicas 1 ... control-plane_host-1
+#    2387   docker service update --replicas 1 ... control-plane_host-1
 #   hold_returning_servers:
-#    2227   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
+#    2226   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
 #   publish_recovery:
 #     187   etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup was restored]
 #     190   etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)
 #   restore_database_services:  [rarely, if phase 1 has created a new Swarm]
-#    2077   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2028   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2076   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2027   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
 #    1346   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
@@ -36,21 +36,21 @@
 #    1511   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
 #    1514   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
 #    1516   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2244   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2270   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1890   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1892   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1834   etcdctl user grant-role instance-<instance> ...
-#    1836   etcdctl del plan-recovery/quarantine/<instance>
-#    1985   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1987   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1693   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    2243   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2269   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1889   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1891   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1833   etcdctl user grant-role instance-<instance> ...
+#    1835   etcdctl del plan-recovery/quarantine/<instance>
+#    1984   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1986   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1692   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
 #    1546   etcdctl del plan-recovery/holds/<node>
-#    1774   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1776   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2257   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1774   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1776   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1773   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1775   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2256   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1773   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1775   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #    1533 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -1580,7 +1580,6 @@ release_promotion_holds() {
   if [[ -z "${scopes}" ]]; then return 0; fi
   KEY_ROOT=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable # saves a login for each later read
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
-  if is_unknown_to_postgres; then deadline=0; fi
   # In rounds, so that no node waits for the instances of another.
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
@@ -2271,9 +2270,6 @@ read_wal() {
   docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
     --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
 }
-
-# Queries come from a database's own network, whose addresses do not change.
-is_unknown_to_postgres() { false; }
 
 # Prints the node ID in a service's constraints, or nothing.
 get_pinned_node() {

@@ -21,51 +21,51 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#    2408   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    2479 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    2390   POST http://docker/swarm/join  (on Docker's socket)
+#    2412   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    2483 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    2394   POST http://docker/swarm/join  (on Docker's socket)
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
-#    2514   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    2517 ! docker node demote <old node>
-#    2519 ! docker node rm --force <old node>
+#    2521   docker service update ... --constraint-add node.id==<node> control-plane_host-2
+#    2524 ! docker node demote <old node>
+#    2526 ! docker node rm --force <old node>
 #   leave_old_cluster:
-#    2649   docker kill <container>  (of control-plane_host-2)
+#    2656   docker kill <container>  (of control-plane_host-2)
 #     520   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
 #     260   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
 #     587   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
 #   apply_new_address:  [rarely, if this host has moved]
-#    2460   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
+#    2464   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
 #   repoint_instances:  [rarely, if this host or the recovery host has moved]
-#    1091   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    2488   docker stop <container>  (of that instance, if it is running)
+#    1097   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
+#    2492   docker stop <container>  (of that instance, if it is running)
 #   start_member:
-#    2663   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
+#    2670   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
-#    2142   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2093   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2146   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2097   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
-#    1412   etcdctl put plan-recovery/repairs/<instance> ...
+#    1417   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
-#    1575   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1577   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1580   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1582   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2272   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2298   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1956   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1958   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1900   etcdctl user grant-role instance-<instance> ...
-#    1902   etcdctl del plan-recovery/quarantine/<instance>
-#    2050   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2052   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1759   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1612   etcdctl del plan-recovery/holds/<node>
-#    1840   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1842   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2285   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1840   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1842   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1599 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    1580   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1582   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1585   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1587   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2276   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2302   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1960   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1962   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1904   etcdctl user grant-role instance-<instance> ...
+#    1906   etcdctl del plan-recovery/quarantine/<instance>
+#    2054   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2056   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1763   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1617   etcdctl del plan-recovery/holds/<node>
+#    1844   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1846   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2289   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1844   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1846   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1604 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1077,25 +1077,30 @@ require_free_address() {
 # Patroni cannot find etcd if the recovery host has moved, nor its own node if this host has.
 must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
 
-# The Control Plane corrects patroni.yaml only in an update, which needs a primary, which needs etcd. Patroni reads the
-# etcd members only when it starts.
+# The Control Plane corrects an instance's files only in an update, which needs a primary, which needs etcd. Patroni
+# reads the etcd members only when it starts.
 repoint_instances() {
-  local files file instance corrected
+  local files file
   files=$(list_patroni_configs)
   while IFS= read -r file; do
-    if [[ ! -f "${file}" ]]; then continue; fi
-    instance="${file%/configs/*}" instance="${instance##*/}"
-    corrected=$(replace_former_addresses . <"${file}")
-    if [[ "${corrected}" != "$(<"${file}")" ]]; then
-      run touch -- "plan-recovery/repointing.${instance}"
-      # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
-      rewrite_file "${file}" <<<"${corrected}"
-    fi
-    if [[ -e "plan-recovery/repointing.${instance}" ]]; then
-      restart_running_instance "${instance}" </dev/null
-      run rm -- "plan-recovery/repointing.${instance}"
-    fi
+    if [[ -f "${file}" ]]; then repoint_instance "${file%/configs/*}" </dev/null; fi
   done <<<"${files}"
+}
+
+repoint_instance() {
+  local directory="$1"
+  local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
+  corrected=$(replace_former_addresses . <"${file}")
+  if [[ "${corrected}" != "$(<"${file}")" ]]; then
+    run touch -- "${marker}"
+    corrected=$(admit_moved_hosts <<<"${corrected}")
+    # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
+    rewrite_file "${file}" <<<"${corrected}"
+  fi
+  if [[ ! -e "${marker}" ]]; then return 0; fi
+  renew_instance_certificate "${directory}"
+  restart_running_instance "${directory##*/}"
+  run rm -- "${marker}"
 }
 
 # Markers are entries of RUN_DIR that record how far a recovery has come on this host:
@@ -1646,7 +1651,6 @@ release_promotion_holds() {
   if [[ -z "${scopes}" ]]; then return 0; fi
   KEY_ROOT=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable # saves a login for each later read
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
-  if is_unknown_to_postgres; then deadline=0; fi
   # In rounds, so that no node waits for the instances of another.
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
@@ -2489,8 +2493,11 @@ restart_running_instance() {
   for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
 }
 
-# Queries come from a database's own network, whose addresses do not change.
-is_unknown_to_postgres() { false; }
+# Instances talk to each other on their database's own network, whose addresses do not change.
+admit_moved_hosts() { cat; }
+
+# Its certificate has only its name on that network.
+renew_instance_certificate() { :; }
 
 # Prints the node ID in a service's constraints, or nothing.
 get_pinned_node() {

@@ -25,28 +25,28 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1292   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1294   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1291   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1293   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   promote_held_nodes:
 #     842   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
 #     844   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
 #     847   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
 #     849   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    1352   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    1378   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1229   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1231   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1173   etcdctl user grant-role instance-<instance> ...
-#    1175   etcdctl del plan-recovery/quarantine/<instance>
-#    1292   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1294   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1032   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1351   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    1377   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1228   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1230   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1172   etcdctl user grant-role instance-<instance> ...
+#    1174   etcdctl del plan-recovery/quarantine/<instance>
+#    1291   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1293   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1031   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
 #     879   etcdctl del plan-recovery/holds/<node>
-#    1113   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1115   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    1365   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1113   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1115   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1112   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1114   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    1364   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1112   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1114   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #     866 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -913,7 +913,6 @@ release_promotion_holds() {
   if [[ -z "${scopes}" ]]; then return 0; fi
   KEY_ROOT=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable # saves a login for each later read
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
-  if is_unknown_to_postgres; then deadline=0; fi
   # In rounds, so that no node waits for the instances of another.
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
@@ -1379,9 +1378,6 @@ read_wal() {
   docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
     --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
 }
-
-# Queries come from a database's own network, whose addresses do not change.
-is_unknown_to_postgres() { false; }
 
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {

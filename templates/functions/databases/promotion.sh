@@ -11,7 +11,6 @@ release_promotion_holds() {
   if [[ -z "${scopes}" ]]; then return 0; fi
   KEY_ROOT=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable # saves a login for each later read
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
-  if is_unknown_to_postgres; then deadline=0; fi
   # In rounds, so that no node waits for the instances of another.
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do

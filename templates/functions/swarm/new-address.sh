@@ -46,5 +46,8 @@ restart_running_instance() {
   for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
 }
 
-# Queries come from a database's own network, whose addresses do not change.
-is_unknown_to_postgres() { false; }
+# Instances talk to each other on their database's own network, whose addresses do not change.
+admit_moved_hosts() { cat; }
+
+# Its certificate has only its name on that network.
+renew_instance_certificate() { :; }

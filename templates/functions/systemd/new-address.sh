@@ -25,5 +25,14 @@ restart_running_instance() {
   run systemctl try-restart "patroni-${instance}"
 }
 
-# Instances that returned before this host still have its former address in pg_hba.conf, so waiting for them is futile.
-is_unknown_to_postgres() { has_moved "${HOST}" && [[ "${HOST}" != "${RECOVERY_HOST}" ]]; }
+# Copies a patroni.yaml, and lets the system users log in from any address, still only with their certificates. Hosts
+# that return later have addresses that this one cannot know, and the update that names them waits for their replicas.
+admit_moved_hosts() { sed -E 's/(hostssl +[a-z]+ +pgedge,patroni_replicator +)[^ ]+( +cert)/\1all\2/'; }
+
+# A replica verifies the address of its primary.
+renew_instance_certificate() {
+  local directory="$1"
+  local path="${directory}/certificates/postgres/server"
+  # Change: write <instance directory>/certificates/postgres/server.crt... (signed for the new address)
+  if has_moved "${HOST}" && ! covers_address "${path}.crt" "${ADDRESS}"; then reissue_certificate "${path}"; fi
+}

@@ -50,7 +50,12 @@ async function timeReplacement(stage: Stage, operator: Operator, count: number):
   const removal = await runRecover(operator, 'host-1', ['--gone', 'host-3'], [0]);
   await handOverToken(cluster, 'host-1', 'host-3', 'manager');
   await runRecover(operator, 'host-3', ['--swarm-token-file', tokenFile], [0]);
-  const addition = await runRecover(operator, 'host-1', ['--writes-paused'], [0]);
+  const addition = await runRecover(
+    operator,
+    'host-1',
+    ['--writes-paused', '--source-node', 'n1'],
+    [0],
+  );
   assert.match(addition.output, /The recovery is finished/u);
   for (const id of databases) {
     assert.deepEqual(await hostsOfDatabase(cluster, hostOf(cluster, 'host-1'), id), hosts);

@@ -81,7 +81,7 @@ moved() {
 
 # Only a world in which a host has moved has these files, and the units that name them.
 write_patroni_configs() {
-  local file host scope data member url
+  local file host scope data member url folder issued kind
   local -a members=()
   for member in "${HOSTS[@]}"; do
     take_url url "${member}" client
@@ -94,6 +94,12 @@ write_patroni_configs() {
     write_file "${WORLD}/disk/${host}${data}/instances/db-1/configs/patroni.yaml" \
       etcd3: '  hosts:' "${members[@]}" "name: ${file##*/}" "scope: ${scope}"
     is orchestrator systemd || continue
+    folder="${WORLD}/disk/${host}${data}/instances/db-1"
+    echo '  - hostssl all pgedge,patroni_replicator 192.0.2.1/32 cert' >>"${folder}/configs/patroni.yaml"
+    take issued "host/${host}/certificates"
+    for kind in crt key; do
+      install -D -- "${WORLD_SUITE}/ca/${issued}/etcd-server.${kind}" "${folder}/certificates/postgres/server.${kind}"
+    done
     write_file "${WORLD}/disk/${host}/etc/systemd/system/patroni-db-1.service" \
       "ExecStart=/usr/bin/patroni ${data}/instances/db-1/configs/patroni.yaml"
   done
