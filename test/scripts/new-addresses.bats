@@ -55,7 +55,7 @@ assert_repointed() {
   recovered host-1 'The recovery is finished' --writes-paused
   assert_repointed host-2
   assert_file_contains "$(data_path host-2 instances/db-1/configs/patroni.yaml)" 'patroni_replicator all cert'
-  run openssl verify -verify_ip 192.168.204.2 -CAfile "$(here certificates/ca.crt)" \
+  run openssl verify -verify_ip 192.168.204.2 -CAfile "${WORLD_SUITE}/ca/ca.crt" \
     "$(data_path host-2 instances/db-1/certificates/postgres/server.crt)"
   assert_success
   run jq -r '.peer_addresses[0]' "${WORLD}/disk/host-2$(get_state config-file)"

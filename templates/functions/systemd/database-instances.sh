@@ -21,7 +21,7 @@ describe_stopping_instances() {
 # The superuser may only connect from the database's own hosts.
 can_query_database() {
   local database_file="$1"
-  jq -e --arg host "${HOST}" 'IN($host; .spec.nodes[].host_ids[])' "${database_file}" >/dev/null
+  jq -e --arg host "${HOST}" 'any(.spec.nodes[].host_ids[]; . == $host)' "${database_file}" >/dev/null
 }
 
 # Prints the result of a query on any host's instance. The certificate comes from etcd, because this host may be a
