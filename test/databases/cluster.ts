@@ -81,6 +81,16 @@ export function setHostState({ hosts }: Cluster, hostId: string, state: string):
   for (const host of hosts) if (host.id === hostId) host.status = { state };
 }
 
+/** Gives every instance the certificates with which a systemd host queries it. */
+export function storeCertificates({ etcd, database }: Cluster): void {
+  const key = `/resource_state/${database.id}`;
+  const stored = JSON.parse(etcd.get(key) ?? '');
+  const attributes = { ca_cert: 'YQ==', superuser_cert: 'Yg==', superuser_key: 'Yw==' };
+  const certificates = database.instances.map(({ id }) => [id, { attributes }]);
+  stored.state.resources['common.postgres_certs'] = Object.fromEntries(certificates);
+  etcd.set(key, JSON.stringify(stored));
+}
+
 export function respond(cluster: Cluster, method: string, path: string, body: string): Response {
   if (path === '/tool') {
     const output = runTool(cluster, body.split('\0'));

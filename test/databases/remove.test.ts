@@ -2,7 +2,7 @@
 
 import { createServer } from 'node:http';
 import { expect, onTestFinished, test } from 'vitest';
-import { readRecording, setHostState } from './cluster.ts';
+import { readRecording, setHostState, storeCertificates } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
 import { shownSpec, storedSpec } from './specs.ts';
 
@@ -289,11 +289,7 @@ test('without a local instance, a temporary service runs the query', async () =>
 
 test('with systemd, the local psql runs the query', async () => {
   const { cluster, remove } = await loseHost2('systemd');
-  const stored = JSON.parse(cluster.etcd.get('/resource_state/db1') ?? '');
-  const attributes = { ca_cert: 'YQ==', superuser_cert: 'Yg==', superuser_key: 'Yw==' };
-  const certificates = cluster.database.instances.map(({ id }) => [id, { attributes }]);
-  stored.state.resources['common.postgres_certs'] = Object.fromEntries(certificates);
-  cluster.etcd.set('/resource_state/db1', JSON.stringify(stored));
+  storeCertificates(cluster);
   expectExit(await remove(), 0);
   expect(cluster.commands.filter((command) => !command.startsWith('etcdctl'))).toEqual([
     expect.stringMatching(/^psql .*-n1-/u),

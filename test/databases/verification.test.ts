@@ -1,7 +1,7 @@
 // @module-tag slow
 
 import { expect, test } from 'vitest';
-import { type Database, readRecording } from './cluster.ts';
+import { type Database, readRecording, storeCertificates } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
 import { type Answers, describeResources } from './postgres.ts';
 
@@ -101,6 +101,12 @@ test('on systemd, a database without an instance on this host is not verified, a
     /db1 +NOT VERIFIED .* host-1 has no instance/u,
   );
   expect(read('clock')).toBe('0');
+});
+
+test('on systemd, a database with an instance on this host is queried', async () => {
+  const { cluster, call } = await startHost('systemd');
+  storeCertificates(cluster);
+  expectExit(await call('verify', 'verify_databases'), 0, /db1 +ok /u);
 });
 
 test('a database that is skipped is not verified, and passes', async () => {
