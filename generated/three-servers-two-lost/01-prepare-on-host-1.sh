@@ -26,44 +26,44 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   prepare_snapshot:
-#    1411   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]
-#    1416   etcdctl snapshot save $RUN_DIR/saving.db  [if no backup is restored]
+#    1414   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]
+#    1419   etcdctl snapshot save $RUN_DIR/saving.db  [if no backup is restored]
 #   stage_restored_data:
-#    1253   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
-#     458   {chown,chmod,chcon} ... $RUN_DIR/half
+#    1256   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
+#     461   {chown,chmod,chcon} ... $RUN_DIR/half
 #   revive_swarm:  [if the Swarm has no leader]
-#    2769   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
-#    2754 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
+#    2774   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
+#    2759 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
 #   leave_swarm:  [rarely, if this host has moved]
-#    2537 ! docker swarm leave --force  (stops all of that Swarm's containers here)
+#    2542 ! docker swarm leave --force  (stops all of that Swarm's containers here)
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
-#    3283   docker pull <image>  [if the image is not on this machine]
-#    2302   write <path>  (each other file of the backup that is missing here)
-#    3260 ! docker swarm init --advertise-addr <address>
-#    3266   docker node update --availability drain <node>
-#    3268   docker stack deploy --resolve-image never --compose-file - control-plane
-#    2498   docker service scale <service>=0
-#    2572   docker service update ... --constraint-add node.id==<node> control-plane_host-1
-#    2575 ! docker node demote <old node>
-#    2577 ! docker node rm --force <old node>
+#    3288   docker pull <image>  [if the image is not on this machine]
+#    2307   write <path>  (each other file of the backup that is missing here)
+#    3265 ! docker swarm init --advertise-addr <address>
+#    3271   docker node update --availability drain <node>
+#    3273   docker stack deploy --resolve-image never --compose-file - control-plane
+#    2503   docker service scale <service>=0
+#    2577   docker service update ... --constraint-add node.id==<node> control-plane_host-1
+#    2580 ! docker node demote <old node>
+#    2582 ! docker node rm --force <old node>
 #   stop_old_member:
-#    2892   docker service scale control-plane_host-1=0
-#    2914   docker kill <container>  (of control-plane_host-1)
-#    1411   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
-#    1416   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
+#    2897   docker service scale control-plane_host-1=0
+#    2919   docker kill <container>  (of control-plane_host-1)
+#    1414   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
+#    1419   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
 #   scale_down_hosts:
-#    2498   docker service scale {control-plane_host-2,control-plane_host-3}=0
+#    2503   docker service scale {control-plane_host-2,control-plane_host-3}=0
 #   stop_database_containers:  [if the Swarm has no leader]
-#    2789   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)
-#    2792   docker kill <container>  (once its Postgres has stopped)
+#    2794   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)
+#    2797   docker kill <container>  (once its Postgres has stopped)
 #   apply_new_address:  [rarely, if this host has moved]
-#    2518   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1
+#    2523   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1
 #   install_credentials:  [rarely, if this host has lost its credentials]
-#     427   mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
-#    1737   write {certificates,generated.config.json}  (from the backup)
-#    2302   write <path>  (each other file of the backup that is missing here)
+#     430   mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
+#    1742   write {certificates,generated.config.json}  (from the backup)
+#    2307   write <path>  (each other file of the backup that is missing here)
 #   finish_preparation:
-#    2936   docker node update --availability active --label-add plan.recovery=<recovery> <node>
+#    2941   docker node update --availability active --label-add plan.recovery=<recovery> <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -321,7 +321,7 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
-# Requires certificates that the CA signed, that are valid now, match their keys and cover this host's address.
+# Requires certificates that the CA signed, that are valid now and match their keys.
 require_valid_certificates() {
   local directory="$1"
   local name verdict certified_key public_key
@@ -336,9 +336,12 @@ require_valid_certificates() {
       die 78 "${name}.key does not match ${name}.crt" "${restore}"
     fi
   done
+}
 
-  # Phase 3 signs a certificate for a new address.
-  if ! is_relocating && ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
+require_certified_address() {
+  local directory="$1"
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
     die 78 "etcd-server.crt does not cover ${ADDRESS}" \
       "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
   fi
@@ -1494,6 +1497,8 @@ require_recoverable_host() {
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
+  # Phase 3 signs a certificate for a new address.
+  if ! is_relocating; then require_certified_address "${directory}/certificates"; fi
   require_valid_api_certificates
   require_renamable_data
   require_free_loopback_ports

@@ -892,6 +892,7 @@ check_certificates() {
     if expiry=$(get_earliest_expiry "certificates/${name}.crt"); then echo "${name} ${expiry}"; fi
   done
   require_valid_certificates certificates
+  require_certified_address certificates
 }
 
 # Reads only file metadata, because a running etcd holds the database.
@@ -1239,7 +1240,7 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
-# Requires certificates that the CA signed, that are valid now, match their keys and cover this host's address.
+# Requires certificates that the CA signed, that are valid now and match their keys.
 require_valid_certificates() {
   local directory="$1"
   local name verdict certified_key public_key
@@ -1254,9 +1255,12 @@ require_valid_certificates() {
       die 78 "${name}.key does not match ${name}.crt" "${restore}"
     fi
   done
+}
 
-  # Phase 3 signs a certificate for a new address.
-  if ! is_relocating && ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
+require_certified_address() {
+  local directory="$1"
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
     die 78 "etcd-server.crt does not cover ${ADDRESS}" \
       "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
   fi
@@ -1372,14 +1376,6 @@ http_request() {
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {

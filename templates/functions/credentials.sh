@@ -29,7 +29,7 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
-# Requires certificates that the CA signed, that are valid now, match their keys and cover this host's address.
+# Requires certificates that the CA signed, that are valid now and match their keys.
 require_valid_certificates() {
   local directory="$1"
   local name verdict certified_key public_key
@@ -44,9 +44,12 @@ require_valid_certificates() {
       die 78 "${name}.key does not match ${name}.crt" "${restore}"
     fi
   done
+}
 
-  # Phase 3 signs a certificate for a new address.
-  if ! is_relocating && ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
+require_certified_address() {
+  local directory="$1"
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
     die 78 "etcd-server.crt does not cover ${ADDRESS}" \
       "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
   fi

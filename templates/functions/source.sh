@@ -5,6 +5,8 @@ require_recoverable_host() {
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
+  # Phase 3 signs a certificate for a new address.
+  if ! is_relocating; then require_certified_address "${directory}/certificates"; fi
   require_valid_api_certificates
   require_renamable_data
   require_free_loopback_ports

@@ -50,6 +50,7 @@ check_certificates() {
     if expiry=$(get_earliest_expiry "certificates/${name}.crt"); then echo "${name} ${expiry}"; fi
   done
   require_valid_certificates certificates
+  require_certified_address certificates
 }
 
 # Reads only file metadata, because a running etcd holds the database.

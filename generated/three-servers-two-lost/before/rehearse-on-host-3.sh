@@ -22,10 +22,10 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   create_backup:
-#    1260   etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)
+#    1265   etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)
 #   restore_rehearsed_backup:
-#    1878   etcdutl snapshot restore $RUN_DIR/snapshot.db --data-dir $RUN_DIR/copy ...
-#    1883   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on loopback only)
+#    1883   etcdutl snapshot restore $RUN_DIR/snapshot.db --data-dir $RUN_DIR/copy ...
+#    1888   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on loopback only)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -175,7 +175,7 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
-# Requires certificates that the CA signed, that are valid now, match their keys and cover this host's address.
+# Requires certificates that the CA signed, that are valid now and match their keys.
 require_valid_certificates() {
   local directory="$1"
   local name verdict certified_key public_key
@@ -190,9 +190,12 @@ require_valid_certificates() {
       die 78 "${name}.key does not match ${name}.crt" "${restore}"
     fi
   done
+}
 
-  # Phase 3 signs a certificate for a new address.
-  if ! is_relocating && ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
+require_certified_address() {
+  local directory="$1"
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
     die 78 "etcd-server.crt does not cover ${ADDRESS}" \
       "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
   fi
@@ -731,6 +734,8 @@ require_recoverable_host() {
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
+  # Phase 3 signs a certificate for a new address.
+  if ! is_relocating; then require_certified_address "${directory}/certificates"; fi
   require_valid_api_certificates
   require_renamable_data
   require_free_loopback_ports
