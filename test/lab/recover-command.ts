@@ -42,23 +42,28 @@ export async function followRecover(operator: Operator, story: Story = {}): Prom
 function readAdvice({ bundle }: Operator, story: Story, ran: ScriptRun): Advice | null {
   // A new machine asks for its predecessor to be removed, and for the operator to come back.
   const waiting = story.replaced?.find((id) => ran.options.join(' ').includes(`--gone ${id}`));
-  if (waiting !== undefined) return { script: scriptOf(bundle, 'join', waiting), options: [] };
+  const moves = /--moved \S+/u.exec(ran.output)?.[0] ?? '';
+  if (waiting !== undefined) {
+    return { script: scriptOf(bundle, 'join', waiting), options: splitOptions(moves) };
+  }
   if (ran.output.includes('The recovery is finished')) return null;
 
-  const [, path, options = ''] =
+  const [, path, options = moves] =
     /Next: (\S+)\. Log in to .* and run: bash recover\.sh(.*)/u.exec(ran.output) ?? [];
   const missing = findMissingHost(ran);
   if (path === undefined && missing === undefined) throw new Error(describeFailure(ran));
   const script =
     path === undefined ? scriptOf(bundle, 'reattach', missing) : scriptAt(bundle, path);
   if (story.gone?.includes(script.host) !== true) {
-    return { script, options: options.split(' ').filter(Boolean) };
+    return { script, options: splitOptions(options) };
   }
   if (!new RegExp(`--(gone|retire) \\S*${script.host}`, 'u').test(ran.output)) {
     throw new Error(`no advice for a host that never returns:\n${ran.output}`);
   }
   return { script: scriptOf(bundle, 'remove'), options: ['--retire', script.host] };
 }
+
+const splitOptions = (text: string): readonly string[] => text.split(' ').filter(Boolean);
 
 const findMissingHost = ({ output }: ScriptRun): string | undefined =>
   /ERROR: (\S+) has not rejoined/u.exec(output)?.[1];

@@ -175,8 +175,9 @@ test.each<readonly [string, string, string]>([
     join(place, 'peak.cjs'),
     "process.on('exit', () => require('fs').writeFileSync('peak.txt', String(process.resourceUsage().maxRSS)));",
   );
+  // The test runner's larger young generation would count towards the peak.
   const { stderr, stdout } = shell(
-    `{ time -p "$1" --require ./peak.cjs "$2" validate rubbish.json; } 2>&1 >/dev/null | tee said.txt >&2; cat peak.txt`,
+    `unset NODE_OPTIONS; { time -p "$1" --require ./peak.cjs "$2" validate rubbish.json; } 2>&1 >/dev/null | tee said.txt >&2; cat peak.txt`,
   );
   const [kib = 0] = stdout.split(' ').map(Number);
   const [, user = 0, system = 0] =
