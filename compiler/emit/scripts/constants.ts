@@ -30,7 +30,7 @@ export function getPlanConstants(plan: Plan): Constants {
     RECOVERY_HOST: recoveryHost.id,
     RECOVERY_API: apiUrl(api, recoveryHost),
     RECOVERY_ETCD: clientUrl(recoveryHost),
-    RECOVERY_SWARM: swarmAddress(recoveryHost),
+    RECOVERY_MANAGER: swarmAddress(recoveryHost),
     OTHER_BUNDLE_ADVICE:
       recovery.chosen === 'each'
         ? 'with its bundle, the directory named after it'
@@ -100,7 +100,7 @@ export function declareConstants(constants: Constants, used: ReadonlySet<string>
 
 /** move_host rewrites the addresses of a host that has moved. */
 function getKeyword(name: string): string {
-  return /^(?:ADDRESS(?:ES_OF)?|NEXT|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|SWARM))$/u.test(name)
+  return /^(?:ADDRESS(?:ES_OF)?|NEXT|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|MANAGER))$/u.test(name)
     ? 'declare'
     : 'readonly';
 }

@@ -68,7 +68,7 @@ readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
 declare RECOVERY_API='http://192.168.104.1:3000'
 declare RECOVERY_ETCD='https://192.168.104.1:2379'
-declare RECOVERY_SWARM='192.168.104.1:2377'
+declare RECOVERY_MANAGER='192.168.104.1:2377'
 readonly DOCKER_SOCKET='/var/run/docker.sock'
 readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
@@ -682,7 +682,7 @@ move_host() {
     if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
   done
   if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,SWARM}); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
   for name in "${names[@]}"; do
     if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
   done
@@ -1252,7 +1252,7 @@ has_foreign_swarm_certificate() {
   local docker_root own_id remote_id
   docker_root=$(get_docker_info .DockerRootDir)
   own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
-  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_SWARM}" </dev/null | get_swarm_id) || true
+  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER}" </dev/null | get_swarm_id) || true
   [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
 } 2>/dev/null
 
@@ -1278,13 +1278,13 @@ require_swarm_token() {
       "${how}; then add --swarm-token-file FILE here, or - to paste it"
   fi
   SWARM_TOKEN="${BASH_REMATCH[1]}"
-  SWARM_MANAGER="${BASH_REMATCH[3]:-${RECOVERY_SWARM}}"
+  SWARM_MANAGER="${BASH_REMATCH[3]:-${RECOVERY_MANAGER}}"
 }
 
 # This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
 join_swarm() {
   local address='' # Docker then advertises the address from which it reaches the manager
-  if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then
+  if [[ "${SWARM_MANAGER}" == "${RECOVERY_MANAGER}" ]]; then
     address=$(get_advertise_address)
   fi
   jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \

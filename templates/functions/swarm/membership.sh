@@ -42,7 +42,7 @@ has_foreign_swarm_certificate() {
   local docker_root own_id remote_id
   docker_root=$(get_docker_info .DockerRootDir)
   own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
-  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_SWARM}" </dev/null | get_swarm_id) || true
+  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER}" </dev/null | get_swarm_id) || true
   [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
 } 2>/dev/null
 
@@ -68,13 +68,13 @@ require_swarm_token() {
       "${how}; then add --swarm-token-file FILE here, or - to paste it"
   fi
   SWARM_TOKEN="${BASH_REMATCH[1]}"
-  SWARM_MANAGER="${BASH_REMATCH[3]:-${RECOVERY_SWARM}}"
+  SWARM_MANAGER="${BASH_REMATCH[3]:-${RECOVERY_MANAGER}}"
 }
 
 # This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
 join_swarm() {
   local address='' # Docker then advertises the address from which it reaches the manager
-  if [[ "${SWARM_MANAGER}" == "${RECOVERY_SWARM}" ]]; then
+  if [[ "${SWARM_MANAGER}" == "${RECOVERY_MANAGER}" ]]; then
     address=$(get_advertise_address)
   fi
   jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
