@@ -88,7 +88,7 @@ restore_snapshot() {
   cluster_token="${PLAN}.$(openssl rand -hex 6)"
   size=$(stat -L -c %s -- "${file}")
   # A raw copy of member/snap/db has no checksum.
-  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options+=(--skip-hash-check); fi
+  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
     --initial-cluster-token "${cluster_token}" "${options[@]}"
