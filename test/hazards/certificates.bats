@@ -22,7 +22,7 @@ an empty key|: >"$(here certificates/etcd-user.key)"|etcd-user.key does not matc
 half a certificate|head -c 200 "${WORLD_SUITE}/ca/host-1/etcd-user.crt" >"$(here certificates/etcd-user.crt)"|etcd-user.crt
 a stranger's CA|cp -- "${WORLD_SUITE}/ca/stranger.crt" "$(here certificates/ca.crt)"|verification failed
 another certificate's key|cp -- "${WORLD_SUITE}/ca/host-2/etcd-server.key" "$(here certificates/)"|etcd-server.key does not match etcd-server.crt
-the certificate of another address|cp -- "${WORLD_SUITE}/ca/host-2/"etcd-server.* "$(here certificates/)"|does NOT match certificate
+the certificate of another address|cp -- "${WORLD_SUITE}/ca/host-2/"etcd-server.* "$(here certificates/)"|etcd-server.crt does not cover 192.168.104.1
 CASES
 
 # issue_certificate FROM UNTIL gives host-1 a client certificate with this validity period.

@@ -3,11 +3,11 @@
 load ../scripts/case
 
 # bats test_tags=quick
-@test "a machine with another address is told how to add the right one" {
+@test "a machine with another address is told to name it" {
   build_world "${three}"
   set_state host/host-1/addresses 192.168.104.9
   refused 78 "does not have host-1's address 192.168.104.1" "${prepare}"
-  assert_output --partial 'ip address add 192.168.104.1'
+  assert_output --partial 'if its address has changed, add --address'
 }
 
 @test "another host's data directory is refused" {
