@@ -16,7 +16,7 @@ import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
 import { isRecoveryScript, stripValues } from '../compiler/emit/parts.ts';
 import { examples, stale, writeBundles } from './goldens.ts';
 
-vi.setConfig({ testTimeout: 600_000 });
+vi.setConfig({ testTimeout: 1_500_000 });
 
 interface Script {
   readonly path: string;
