@@ -32,38 +32,38 @@
 #    1256   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
 #     461   {chown,chmod,chcon} ... $RUN_DIR/half
 #   revive_swarm:  [if the Swarm has no leader]
-#    2774   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
-#    2759 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
+#    2775   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
+#    2760 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
 #   leave_swarm:  [rarely, if this host has moved]
-#    2542 ! docker swarm leave --force  (stops all of that Swarm's containers here)
+#    2543 ! docker swarm leave --force  (stops all of that Swarm's containers here)
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
-#    3288   docker pull <image>  [if the image is not on this machine]
-#    2307   write <path>  (each other file of the backup that is missing here)
-#    3265 ! docker swarm init --advertise-addr <address>
-#    3271   docker node update --availability drain <node>
-#    3273   docker stack deploy --resolve-image never --compose-file - control-plane
-#    2503   docker service scale <service>=0
-#    2577   docker service update ... --constraint-add node.id==<node> control-plane_host-1
-#    2580 ! docker node demote <old node>
-#    2582 ! docker node rm --force <old node>
+#    3289   docker pull <image>  [if the image is not on this machine]
+#    2308   write <path>  (each other file of the backup that is missing here)
+#    3266 ! docker swarm init --advertise-addr <address>
+#    3272   docker node update --availability drain <node>
+#    3274   docker stack deploy --resolve-image never --compose-file - control-plane
+#    2504   docker service scale <service>=0
+#    2578   docker service update ... --constraint-add node.id==<node> control-plane_host-1
+#    2581 ! docker node demote <old node>
+#    2583 ! docker node rm --force <old node>
 #   stop_old_member:
-#    2897   docker service scale control-plane_host-1=0
-#    2919   docker kill <container>  (of control-plane_host-1)
+#    2898   docker service scale control-plane_host-1=0
+#    2920   docker kill <container>  (of control-plane_host-1)
 #    1414   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
 #    1419   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
 #   scale_down_hosts:
-#    2503   docker service scale {control-plane_host-2,control-plane_host-3}=0
+#    2504   docker service scale {control-plane_host-2,control-plane_host-3}=0
 #   stop_database_containers:  [if the Swarm has no leader]
-#    2794   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)
-#    2797   docker kill <container>  (once its Postgres has stopped)
+#    2795   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)
+#    2798   docker kill <container>  (once its Postgres has stopped)
 #   apply_new_address:  [rarely, if this host has moved]
-#    2523   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1
+#    2524   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1
 #   install_credentials:  [rarely, if this host has lost its credentials]
 #     430   mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
-#    1742   write {certificates,generated.config.json}  (from the backup)
-#    2307   write <path>  (each other file of the backup that is missing here)
+#    1743   write {certificates,generated.config.json}  (from the backup)
+#    2308   write <path>  (each other file of the backup that is missing here)
 #   finish_preparation:
-#    2941   docker node update --availability active --label-add plan.recovery=<recovery> <node>
+#    2942   docker node update --availability active --label-add plan.recovery=<recovery> <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1715,6 +1715,7 @@ prepare_snapshot() {
     run rm -f -- "${candidate}"
     run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
     # What comes out of an archive has just been hashed, so a restore in this script need not do it again.
+    # shellcheck disable=SC2034  # not every script restores
     if [[ -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi

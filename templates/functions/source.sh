@@ -223,6 +223,7 @@ prepare_snapshot() {
     run rm -f -- "${candidate}"
     run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
     # What comes out of an archive has just been hashed, so a restore in this script need not do it again.
+    # shellcheck disable=SC2034  # not every script restores
     if [[ -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
