@@ -57,6 +57,13 @@ test('adds the node and its service to the current spec, from the most complete 
   expect(cluster.changes).toEqual([update]);
 });
 
+test('sends no update while a node is held', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  cluster.etcd.set('/patroni/db1:n1/leader', 'plan-recovery-hold');
+  expectExit(await reAdd('--writes-paused'), 75, 'no primary on n1, because promotions are held');
+  expect(cluster.changes).toEqual([]);
+});
+
 test("restores the node's secrets and its place among a service's targets", async () => {
   const database: Database = readRecording('healthy-three-nodes');
   const backup = { backup_config: { repositories: [{ s3_key_secret: 'secret-7' }] } };

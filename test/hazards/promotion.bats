@@ -214,6 +214,16 @@ finish_recovery() {
   assert_primary host-1 '0 1'
 }
 
+@test "a removal does not wait for the primary of a held node" {
+  with_replica "${three}" host-1 host-3
+  restore_stale_backup
+  recovered host-2 'Log in to host-3'
+  fails 75 'database app has no primary on n1, because promotions are held' \
+    "${three}/if-needed/02-remove-host-3-on-host-1.sh"
+  refute_output --partial 'Waiting for the remaining nodes'
+  assert_held
+}
+
 diverge() {
   with_replica "$1" host-1 host-2
   applied "${bundle}/before/snapshot-on-host-1.sh"

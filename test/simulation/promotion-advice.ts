@@ -32,9 +32,12 @@ export function followPromotionAdvice(
   if (chosen !== undefined && isStuck)
     return [recoverOn(command.host, { '--promote': chosen }), command];
   const [forced] = find(/To promote without it: bash recover\.sh --promote (app)$/mu);
+  // Only a reattachment gives an instance the new addresses.
+  const isCutOff =
+    isStuck && scenario.rejoin === 'guide' && scenario.hosts.some((one) => one.newAddress);
   if (
     forced !== undefined &&
-    scenario.replica?.isOperatorImpatient &&
+    (scenario.replica?.isOperatorImpatient || isCutOff) &&
     command.flags['--promote'] === undefined
   ) {
     return [recoverOn(command.host, { '--promote': forced })];

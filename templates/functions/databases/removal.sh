@@ -157,10 +157,12 @@ wait_for_primaries() {
   local directory state
   directory=$(get_database_directory "${database}")
   state=$(jq -r .state "${directory}/database.json")
-  if is_one_of "${state}" available degraded && ! is_released "${database}"; then
-    wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
-      probe_primaries "${database}" "${directory}/removal.json"
-  fi
+  if ! is_one_of "${state}" available degraded || is_released "${database}"; then return 0; fi
+  state=$(probe_primaries "${database}" "${directory}/removal.json")
+  if [[ "${state}" == 'ready' ]]; then return 0; fi
+  require_no_hold "${database}" "${directory}/removal.json"
+  wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
+    probe_primaries "${database}" "${directory}/removal.json"
 }
 
 # Since Control Plane 1.0, removing a host updates every database that can be modified, and so waits for all their hosts.

@@ -43,6 +43,7 @@ update_database() {
   directory=$(get_database_directory "${database}")
   task=$(find_update_to_resume "${database}" "${kind}")
   if [[ -z "${task}" ]]; then
+    if ! is_released "${database}"; then require_no_hold "${database}" "${directory}/${kind}.json"; fi
     require_unchanged_spec "${database}"
     # Rarely: --release is given
     if is_released "${database}"; then release_database "${database}"; fi
@@ -56,6 +57,19 @@ update_database() {
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
   require_completed_task "the update of ${database}"
+}
+
+# An update fails unless each of its nodes has a primary, and no amount of waiting gives a held node one.
+require_no_hold() {
+  local database="$1" request_file="$2"
+  local hold held
+  hold=$(get_hold_name)
+  held=$(get_keys_below "/patroni/${database}:" | jq -r --slurpfile request "${request_file}" --arg hold "${hold}" \
+    '. as $keys | [$request[0].spec.nodes[].name | select($keys["\(.)/leader"] == $hold)] | join(", ")')
+  if [[ -n "${held}" ]]; then
+    die 75 "database ${database} has no primary on ${held}, because promotions are held" \
+      'run recover.sh again, and follow its warning about the held node'
+  fi
 }
 
 # An update replaces the whole spec, and deletes the data of any node that it leaves out.
