@@ -70,7 +70,10 @@ reissue_certificate() {
   names=$(openssl x509 -noout -ext subjectAltName -in "${path}.crt" | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
   printf '%s\n' 'keyUsage=critical,digitalSignature,keyEncipherment' 'extendedKeyUsage=serverAuth,clientAuth' \
     "subjectAltName=${names},IP:${ADDRESS}" >"${SCRATCH}/extensions"
-  openssl x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" -out "${SCRATCH}/request" &>/dev/null
+  if ! openssl x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" -out "${SCRATCH}/request" &>"${SCRATCH}/error"; then
+    die 75 "could not make a signing request from ${path}.crt and its key: $(<"${SCRATCH}/error")" \
+      'restore both files from a backup, then run this script again'
+  fi
   serial=$(openssl rand -hex 15)
   if ! get_stored_value /root_ca | jq -r '.key_pem | @base64d' \
     | openssl x509 -req -in "${SCRATCH}/request" -extfile "${SCRATCH}/extensions" -sha256 -days 7300 \
@@ -132,7 +135,7 @@ repoint_client() {
   rewrite_file generated.config.json <<<"${corrected}"
 }
 
-# Prints the bundle's inventory with the new addresses, or nothing if no host has moved.
+# Prints the bundle's inventory with the new addresses, or nothing if no host has moved or the script was copied alone.
 get_corrected_inventory() {
   local file
   if ! has_moves; then return 0; fi
@@ -157,9 +160,11 @@ write_corrected_inventory() {
 }
 
 report_moves() {
-  local moves
+  local moves corrected task='correct these addresses in your inventory, compile it'
   if ! has_moves; then return 0; fi
   moves=$(list_moves | awk '{ print $1 " to " $3 }' | paste -sd ,)
+  corrected=$(get_corrected_inventory)
+  if [[ -n "${corrected}" ]]; then task="compile ${DATA_DIR}/plan-recovery/inventory.json"; fi
   warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use their former addresses. Once the recovery is \
-finished, compile ${DATA_DIR}/plan-recovery/inventory.json, and set up every server with the new bundle"
+finished, ${task}, and set up every server with the new bundle"
 }

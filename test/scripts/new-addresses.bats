@@ -72,6 +72,18 @@ assert_repointed() {
   assert_output --partial 'hosts have moved: host-2 to 192.168.204.2'
 }
 
+@test "without an inventory beside it, the verify script says to correct one's own" {
+  local copy="${WORLD_SUITE}/bundles/without-inventory"
+  world_after "${start}"
+  move_machine host-2
+  recovered host-2 'Log in to host-3' --host host-2 --address 192.168.204.2 "${token[@]}"
+  recovered host-3 'Log in to host-1'
+  install -D -t "${copy}" "${GENERATED}/${verify}"
+  applied "without-inventory/${verify#*/}"
+  assert_output --partial 'correct these addresses in your inventory'
+  refute [ -e "$(here plan-recovery/inventory.json)" ]
+}
+
 @test "a replacement joins from a new address" {
   world_with_two_voters
   replace_machine host-3
@@ -108,6 +120,15 @@ assert_repointed() {
   assert_output --partial 'Is host-1 at its former address, 192.168.104.1, powered off'
   set_state more-managers 192.168.104.1:2380
   refused_with 78 'etcd is listening at 192.168.104.1, the former address of host-1' "${script}" "${first_command[@]:2}"
+}
+
+@test "a key that cannot be certified again is reported with openssl's reason" {
+  world_with_moved_site
+  applied movable/01-prepare-on-host-1.sh "${first_command[@]:2}"
+  applied movable/02-restore-on-host-1.sh
+  echo damaged >"$(here certificates/etcd-server.key)"
+  fails 75 'could not make a signing request from certificates/etcd-server.crt' movable/03-rewrite-on-host-1.sh
+  assert_output --partial 'private key'
 }
 
 @test "a dry run shows the changes with the new address" {
