@@ -22,18 +22,18 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1857   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1859   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1874   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1876   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   restart_hosts:
-#    2151   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
+#    2168   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
 #   close_recovery:
-#    2202   docker node update --label-rm plan.recovery <node>
-#    1949   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
-#    1900   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
+#    2219   docker node update --label-rm plan.recovery <node>
+#    1966   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
+#    1917   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
 #   verify_databases:
-#    1857   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1859   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1706   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    1874   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1876   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1708   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -888,7 +888,7 @@ require_silent_former_addresses() {
   fi
 }
 
-# Prints the bundle's inventory with the new addresses, or nothing if no host has moved.
+# Prints the bundle's inventory with the new addresses, or nothing if no host has moved or the script was copied alone.
 get_corrected_inventory() {
   local file
   if ! has_moves; then return 0; fi
@@ -913,11 +913,13 @@ write_corrected_inventory() {
 }
 
 report_moves() {
-  local moves
+  local moves corrected task='correct these addresses in your inventory, compile it'
   if ! has_moves; then return 0; fi
   moves=$(list_moves | awk '{ print $1 " to " $3 }' | paste -sd ,)
+  corrected=$(get_corrected_inventory)
+  if [[ -n "${corrected}" ]]; then task="compile ${DATA_DIR}/plan-recovery/inventory.json"; fi
   warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use their former addresses. Once the recovery is \
-finished, compile ${DATA_DIR}/plan-recovery/inventory.json, and set up every server with the new bundle"
+finished, ${task}, and set up every server with the new bundle"
 }
 
 # Markers are entries of RUN_DIR that record how far a recovery has come on this host:
@@ -1757,6 +1759,20 @@ get_database_row() {
     | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
 }
 
+# Writes the current row of each database to a file, four at a time. The file is empty if the row could not be read.
+sample_databases() (
+  local databases="$1"
+  local database row
+  for database in ${databases}; do
+    while (($(jobs -pr | wc -l) >= 4)); do wait -n || true; done
+    {
+      row=$(get_database_row "${database}" 2>/dev/null) || row=''
+      echo "${row}" >"${SCRATCH}/row-${database}"
+    } &
+  done
+  wait
+)
+
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
 # may still be starting or catching up.
 prove_databases() {
@@ -1766,8 +1782,9 @@ prove_databases() {
   databases="${LAST_STATE}"
   while [[ -n "${databases}" ]]; do
     pending=''
+    sample_databases "${databases}"
     for database in ${databases}; do
-      row=$(get_database_row "${database}" 2>/dev/null) || row=''
+      row=$(<"${SCRATCH}/row-${database}")
       if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
         echo "${row}"
       elif is_before "${deadline}"; then

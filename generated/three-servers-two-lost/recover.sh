@@ -528,7 +528,7 @@ hand_over() {
   if is_one_of "${role}" join client-clear; then command="${JOIN_COMMAND}"; fi
   if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then
     info "${DATA_DIR_OF["${HOST}"]} holds no credentials. If its disk is only unmounted, mount it and run recover.sh again."
-    info "If this is a new machine, remove the old ${HOST} as follows, and then come back here."
+    info "If this is a new machine, remove the old ${HOST} as follows. That prints the command to run here."
     command+=" --gone ${HOST}"
   elif [[ "${role}" == 'client-join' ]]; then
     command+=" --join ${subject}"

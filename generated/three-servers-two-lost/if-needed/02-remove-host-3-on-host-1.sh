@@ -34,38 +34,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    2117   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2119   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2148   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2150   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   announce:  [rarely, if the cluster has kept its quorum]
 #     440   etcdctl put plan-recovery ...
 #   drop_membership:  [rarely, if --reattach is given]
-#    2264   docker service update --replicas 0 ... control-plane_host-3
-#    1855 ! etcdctl member remove <the member of host-3>
+#    2295   docker service update --replicas 0 ... control-plane_host-3
+#    1872 ! etcdctl member remove <the member of host-3>
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    1917   etcdctl put plan-recovery/restore/$database
+#    1934   etcdctl put plan-recovery/restore/$database
 #    1168   etcdctl put plan-recovery/removed/$database
-#    1801 ! etcdctl user delete instance-<instance>
-#    2074 ! docker service rm <service>  (each one of $database)
+#    1818 ! etcdctl user delete instance-<instance>
+#    2105 ! docker service rm <service>  (each one of $database)
 #    1406 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
 #    1386 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   remove_database_hosts:
-#    2117   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2119   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1780 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
-#    2048 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2057   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2148   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2150   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1797 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
+#    2079 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2088   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
 #    1168   etcdctl put plan-recovery/removed/$database
 #   revoke_removed_logins:
-#    1801 ! etcdctl user delete instance-<instance>
+#    1818 ! etcdctl user delete instance-<instance>
 #   retire_service:
-#    2264   docker service update --replicas 0 ... control-plane_host-3
+#    2295   docker service update --replicas 0 ... control-plane_host-3
 #   remove_host_entry:
 #    1168   etcdctl put plan-recovery/removed/<database>
-#    1837   etcdctl del plan-recovery/retired/host-3
-#    1839 ! DELETE http://192.168.104.1:3000/v1/hosts/host-3
-#    1855 ! etcdctl member remove <the member of host-3>
+#    1854   etcdctl del plan-recovery/retired/host-3
+#    1856 ! DELETE http://192.168.104.1:3000/v1/hosts/host-3
+#    1872 ! etcdctl member remove <the member of host-3>
 #   record_retirement:  [rarely, if --retire is given]
-#    1871   etcdctl put plan-recovery/retired/host-3
+#    1888   etcdctl put plan-recovery/retired/host-3
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1414,6 +1414,19 @@ probe_database_state() {
     || echo unknown
 }
 
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
 # Prints SQL that returns what a node has received from each provider, as {PROVIDER: {...}}:
 #   lsn            the position in the provider's WAL. Spock 6 has renamed its column
 #   committed_at   the last commit according to spock.progress, which can miss the final second
@@ -1531,6 +1544,8 @@ require_equal_survivors() {
 missing rows from the most complete node with pgEdge ACE (table-diff, then table-repair)"
   fi
 }
+
+get_hold_name() { echo plan-recovery-hold; }
 
 # The API also removes a host that is running, so this is checked here: at first, and again before each removal.
 require_hosts_down() {
@@ -1689,10 +1704,12 @@ wait_for_primaries() {
   local directory state
   directory=$(get_database_directory "${database}")
   state=$(jq -r .state "${directory}/database.json")
-  if is_one_of "${state}" available degraded && ! is_released "${database}"; then
-    wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
-      probe_primaries "${database}" "${directory}/removal.json"
-  fi
+  if ! is_one_of "${state}" available degraded || is_released "${database}"; then return 0; fi
+  state=$(probe_primaries "${database}" "${directory}/removal.json")
+  if [[ "${state}" == 'ready' ]]; then return 0; fi
+  require_no_hold "${database}" "${directory}/removal.json"
+  wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
+    probe_primaries "${database}" "${directory}/removal.json"
 }
 
 # Since Control Plane 1.0, removing a host updates every database that can be modified, and so waits for all their hosts.
@@ -1961,6 +1978,7 @@ update_database() {
   directory=$(get_database_directory "${database}")
   task=$(find_update_to_resume "${database}" "${kind}")
   if [[ -z "${task}" ]]; then
+    if ! is_released "${database}"; then require_no_hold "${database}" "${directory}/${kind}.json"; fi
     require_unchanged_spec "${database}"
     # Rarely: --release is given
     if is_released "${database}"; then release_database "${database}"; fi
@@ -1974,6 +1992,19 @@ update_database() {
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
   require_completed_task "the update of ${database}"
+}
+
+# An update fails unless each of its nodes has a primary, and no amount of waiting gives a held node one.
+require_no_hold() {
+  local database="$1" request_file="$2"
+  local hold held
+  hold=$(get_hold_name)
+  held=$(get_keys_below "/patroni/${database}:" | jq -r --slurpfile request "${request_file}" --arg hold "${hold}" \
+    '. as $keys | [$request[0].spec.nodes[].name | select($keys["\(.)/leader"] == $hold)] | join(", ")')
+  if [[ -n "${held}" ]]; then
+    die 75 "database ${database} has no primary on ${held}, because promotions are held" \
+      'run recover.sh again, and follow its warning about the held node'
+  fi
 }
 
 # An update replaces the whole spec, and deletes the data of any node that it leaves out.

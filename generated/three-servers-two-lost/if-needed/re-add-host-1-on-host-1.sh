@@ -37,55 +37,55 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    2873   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2875   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2906   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2908   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    2416   etcdctl put plan-recovery/restore/$database
+#    2420   etcdctl put plan-recovery/restore/$database
 #     968   etcdctl put plan-recovery/removed/$database
-#    2187 ! etcdctl user delete instance-<instance>
-#    2823 ! docker service rm <service>  (each one of $database)
+#    2191 ! etcdctl user delete instance-<instance>
+#    2856 ! docker service rm <service>  (each one of $database)
 #    1334 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
 #    1314 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   restore_from_repository:  [rarely, if --restore-database was given]
-#    2523   etcdctl del plan-recovery/restore/$database
+#    2527   etcdctl del plan-recovery/restore/$database
 #    1314 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
-#    2563   etcdctl put plan-recovery/restore/$database
-#    2565   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
-#    2873   docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]
-#    2875   docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2567   etcdctl put plan-recovery/restore/$database
+#    2569   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
+#    2906   docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]
+#    2908   docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #     968   etcdctl put plan-recovery/removed/$database
-#    2873   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2875   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2176 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2728 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2737   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    1944 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2728 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2737   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    1971   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2728 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2737   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2395   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
+#    2906   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2908   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2180 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2746 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2755   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    1946 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2746 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2755   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1973   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2746 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2755   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2399   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
 #   rebuild_database:
-#    2873   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2875   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2176 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2728 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2737   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2906   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2908   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2180 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2746 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2755   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
 #     968   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1944 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2728 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2737   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1946 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2746 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2755   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
 #     968   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
 #     968   etcdctl put plan-recovery/removed/$database
-#    1971   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2728 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2737   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2395   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
+#    1973   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2746 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2755   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2399   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
 #   verify_databases:
-#    2873   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2875   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2291   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2906   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2908   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2295   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1583,6 +1583,8 @@ missing rows from the most complete node with pgEdge ACE (table-diff, then table
   fi
 }
 
+get_hold_name() { echo plan-recovery-hold; }
+
 # Prints the evidence about a database, given the API's description of it, as {ID: {SUBJECT: ANSWER}}:
 #   state          see get_state_query
 #   spock          of a primary: see get_spock_query
@@ -2101,10 +2103,12 @@ wait_for_primaries() {
   local directory state
   directory=$(get_database_directory "${database}")
   state=$(jq -r .state "${directory}/database.json")
-  if is_one_of "${state}" available degraded && ! is_released "${database}"; then
-    wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
-      probe_primaries "${database}" "${directory}/removal.json"
-  fi
+  if ! is_one_of "${state}" available degraded || is_released "${database}"; then return 0; fi
+  state=$(probe_primaries "${database}" "${directory}/removal.json")
+  if [[ "${state}" == 'ready' ]]; then return 0; fi
+  require_no_hold "${database}" "${directory}/removal.json"
+  wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
+    probe_primaries "${database}" "${directory}/removal.json"
 }
 
 # Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
@@ -2641,6 +2645,7 @@ update_database() {
   directory=$(get_database_directory "${database}")
   task=$(find_update_to_resume "${database}" "${kind}")
   if [[ -z "${task}" ]]; then
+    if ! is_released "${database}"; then require_no_hold "${database}" "${directory}/${kind}.json"; fi
     require_unchanged_spec "${database}"
     # Rarely: --release is given
     if is_released "${database}"; then release_database "${database}"; fi
@@ -2654,6 +2659,19 @@ update_database() {
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
   require_completed_task "the update of ${database}"
+}
+
+# An update fails unless each of its nodes has a primary, and no amount of waiting gives a held node one.
+require_no_hold() {
+  local database="$1" request_file="$2"
+  local hold held
+  hold=$(get_hold_name)
+  held=$(get_keys_below "/patroni/${database}:" | jq -r --slurpfile request "${request_file}" --arg hold "${hold}" \
+    '. as $keys | [$request[0].spec.nodes[].name | select($keys["\(.)/leader"] == $hold)] | join(", ")')
+  if [[ -n "${held}" ]]; then
+    die 75 "database ${database} has no primary on ${held}, because promotions are held" \
+      'run recover.sh again, and follow its warning about the held node'
+  fi
 }
 
 # An update replaces the whole spec, and deletes the data of any node that it leaves out.
@@ -2765,6 +2783,20 @@ get_database_row() {
     | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
 }
 
+# Writes the current row of each database to a file, four at a time. The file is empty if the row could not be read.
+sample_databases() (
+  local databases="$1"
+  local database row
+  for database in ${databases}; do
+    while (($(jobs -pr | wc -l) >= 4)); do wait -n || true; done
+    {
+      row=$(get_database_row "${database}" 2>/dev/null) || row=''
+      echo "${row}" >"${SCRATCH}/row-${database}"
+    } &
+  done
+  wait
+)
+
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
 # may still be starting or catching up.
 prove_databases() {
@@ -2774,8 +2806,9 @@ prove_databases() {
   databases="${LAST_STATE}"
   while [[ -n "${databases}" ]]; do
     pending=''
+    sample_databases "${databases}"
     for database in ${databases}; do
-      row=$(get_database_row "${database}" 2>/dev/null) || row=''
+      row=$(<"${SCRATCH}/row-${database}")
       if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
         echo "${row}"
       elif is_before "${deadline}"; then

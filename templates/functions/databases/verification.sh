@@ -36,6 +36,20 @@ get_database_row() {
     | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
 }
 
+# Writes the current row of each database to a file, four at a time. The file is empty if the row could not be read.
+sample_databases() (
+  local databases="$1"
+  local database row
+  for database in ${databases}; do
+    while (($(jobs -pr | wc -l) >= 4)); do wait -n || true; done
+    {
+      row=$(get_database_row "${database}" 2>/dev/null) || row=''
+      echo "${row}" >"${SCRATCH}/row-${database}"
+    } &
+  done
+  wait
+)
+
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
 # may still be starting or catching up.
 prove_databases() {
@@ -45,8 +59,9 @@ prove_databases() {
   databases="${LAST_STATE}"
   while [[ -n "${databases}" ]]; do
     pending=''
+    sample_databases "${databases}"
     for database in ${databases}; do
-      row=$(get_database_row "${database}" 2>/dev/null) || row=''
+      row=$(<"${SCRATCH}/row-${database}")
       if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
         echo "${row}"
       elif is_before "${deadline}"; then
