@@ -23,7 +23,21 @@ main() {
   fi
   # Docker finds bridges and iptables by PATH; nothing of the outer environment comes in.
   dockerd --bip 172.17.0.1/16 --cgroup-parent "/${CGROUP}" "$@" >>/var/log/dockerd.log 2>&1 &
-  wait "$!"
+  local -r daemon="$!"
+  skip_dead_virtual_ips >/dev/null 2>&1 &
+  wait "${daemon}"
+}
+
+# An instance's name resolves to its container and to its service's virtual IP, which works only
+# with IPVS. On a kernel without it, a client would wait 3 s for ARP before it tried the container.
+skip_dead_virtual_ips() {
+  local id pid
+  until [[ -S /run/docker.sock ]]; do sleep 0.5; done
+  docker events --since 1 --filter event=start --filter label=pgedge.component=postgres \
+    --format '{{.Actor.ID}}' | while read -r id; do
+    if [[ -e /proc/net/ip_vs ]] || ! pid=$(docker inspect --format '{{.State.Pid}}' "${id}"); then continue; fi
+    nsenter --target "${pid}" --net sh -c 'echo 20 | tee /proc/sys/net/ipv4/neigh/eth*/retrans_time_ms' || true
+  done
 }
 
 # Only /usr, devices and cgroups are shared with the outer computer, and /mnt/shared with the other

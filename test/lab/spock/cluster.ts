@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process';
 import { copyFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { $ } from 'zx';
+import { $, which } from 'zx';
 import { type Cluster, createCluster, hostOf } from '../cluster.ts';
 import { copyIn, type Network, outside, run, until } from '../machines.ts';
 import { type Stage, servers } from '../stage.ts';
@@ -19,7 +19,8 @@ export async function createSpockCluster(stage: Stage): Promise<Cluster> {
   }
   const registry = await startRegistry(stage.network);
   const { engine } = stage.network;
-  const options = [...engine.options, '--insecure-registry', registry];
+  const nameServer = await startNameServer(stage.network);
+  const options = [...engine.options, '--insecure-registry', registry, '--dns', nameServer];
   const cluster = await createCluster(
     { ...stage.network, engine: { ...engine, options } },
     { ...stage.controlPlane, image: await addVersionManifest(stage) },
@@ -54,15 +55,39 @@ async function startRegistry(network: Network): Promise<string> {
   const file = join(network.state.directory, 'registry.yml');
   const storage = { filesystem: { rootdirectory: join(network.state.directory, 'registry') } };
   await writeFile(file, JSON.stringify({ version: '0.1', storage, http: { addr: address } }));
-  const argv = ['--target', String(network.pid), '--net', 'docker-registry', 'serve', file];
-  const { pid } = spawn('nsenter', argv, { stdio: 'ignore' });
-  if (pid === undefined) throw new Error('cannot start nsenter');
-  await recordProcess(network.state, pid);
+  await startServer(network, ['docker-registry', 'serve', file]);
   await until('the registry (Debian package docker-registry)', 30, async () => {
     const { status } = await outside(network, ['curl', '--fail', `http://${address}/v2/`]);
     return status === 0 || null;
   });
   return address;
+}
+
+/** Answers that no name exists. Without an answer, each lookup of a lost instance would take 10 s. */
+async function startNameServer(network: Network): Promise<string> {
+  const address = `${network.prefix}.254`;
+  const dnsmasq = await which('dnsmasq').catch(() => {
+    throw new Error('this scenario needs dnsmasq (Debian package dnsmasq-base)');
+  });
+  await startServer(network, [
+    dnsmasq,
+    '--no-daemon',
+    '--conf-file=/dev/null',
+    '--no-resolv',
+    '--no-hosts',
+    '--address=/#/',
+    `--listen-address=${address}`,
+  ]);
+  return address;
+}
+
+/** Runs a program in the lab's network until the lab is cleaned up. */
+async function startServer(network: Network, argv: readonly string[]): Promise<void> {
+  const { pid } = spawn('nsenter', ['--target', String(network.pid), '--net', ...argv], {
+    stdio: 'ignore',
+  });
+  if (pid === undefined) throw new Error('cannot start nsenter');
+  await recordProcess(network.state, pid);
 }
 
 /** Returns a copy of the Control Plane image with a manifest that makes our image the default. */
