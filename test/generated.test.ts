@@ -6,7 +6,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSyn
 import { homedir, hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { which } from 'zx/core';
 import { readCalls } from '../compiler/bash/calls.ts';
 import { findReferences, parseFunctions } from '../compiler/bash/functions.ts';
@@ -110,7 +110,22 @@ test('every function a script calls is defined in it', () => {
   expect(missing).toEqual([]);
 });
 
-test('ShellCheck finds nothing', async () => {
+const pinnedShellcheck = (version: string) =>
+  fileURLToPath(new URL(`../.cache/shellcheck/${version}/shellcheck`, import.meta.url));
+
+test('ShellCheck finds nothing in any script, short of its slow data flow analysis', async () => {
+  vi.stubEnv('SHELLCHECK_OPTS', '--extended-analysis=false');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const { linter, findings } = await lintScripts(
+    bundles,
+    everyScript.map(({ path }) => path),
+    { given: pinnedShellcheck('0.11.0'), complete: true },
+  );
+  expect(linter).toMatchObject({ found: true });
+  expect(formatDiagnostics(findings, { colour: false })).toBe('');
+});
+
+test('ShellCheck finds nothing', { tags: ['exhaustive'] }, async () => {
   const { linter, findings } = await lintScripts(
     bundles,
     everyScript.map(({ path }) => path),
@@ -136,13 +151,11 @@ test('ShellCheck finds nothing in a single script, run as a reviewer would', asy
   expect(ran.status).toBe(0);
 });
 
-describe('other releases of ShellCheck find nothing either', () => {
+describe('other releases of ShellCheck find nothing either', { tags: ['exhaustive'] }, () => {
   // For other processors there is no wheel of the old release.
   const release = process.arch === 'x64' ? test : test.skip;
   release.each(['0.8.0', '0.11.0'])('%s', async (version) => {
-    const given = fileURLToPath(
-      new URL(`../.cache/shellcheck/${version}/shellcheck`, import.meta.url),
-    );
+    const given = pinnedShellcheck(version);
     expect(existsSync(given), 'test/prerequisites.sh downloads it').toBe(true);
     const review = everyScript.filter(({ text }) => !isRecoveryScript(text)).slice(0, 1);
     const paths = [...coveringScripts(), ...review.map(({ path }) => path)];

@@ -3,6 +3,8 @@
 # installed. Usage: test/packages.sh DIRECTORY RELEASE PACKAGE[=VERSION]...
 set -euo pipefail
 
+exec {lock}<"${BASH_SOURCE[0]}"
+flock "${lock}" # tests that run side by side may want the same packages
 [[ ! -d "$1" ]] || exit 0
 place=$(realpath -m -- "$1")
 room=$(mktemp -d)

@@ -1,16 +1,19 @@
 #!/usr/bin/env bash
-# The tests that need no machine of their own: checks, unit tests, scripts in a fake world. Without --all
-# those that a developer runs before each commit. Ends with one line: tests: N passed, N failed.
+# The tests that need no machine of their own: checks, unit tests, scripts in a fake world. By default, those that a
+# developer runs before each commit; with --ci, all but the exhaustive ones; with --all, every one.
+# Ends with one line: tests: N passed, N failed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-all="${1:-}"
-if [[ -z "${all}" ]]; then
-  units=(--tagsFilter '!slow')
-  scripts=(--filter-tags quick)
-else
-  units=()
-  scripts=()
-fi
+scope="${1:---quick}"
+case "${scope}" in
+  --quick) units=(--tagsFilter '!slow') scripts=(--filter-tags quick) ;;
+  --ci) units=(--tagsFilter '!exhaustive') scripts=(--filter-tags '!exhaustive') installs=() ;;
+  --all) units=() scripts=() installs=(--every-node) ;;
+  *)
+    echo 'usage: npm test [-- --ci | --all]' >&2
+    exit 2
+    ;;
+esac
 
 bash test/prerequisites.sh
 mkdir -p .cache
@@ -42,9 +45,9 @@ else
   count 0 1
 fi
 
-if [[ -n "${all}" ]]; then
+if [[ "${scope}" != '--quick' ]]; then
   announce 'the package'
-  bash test/install.sh ${CI:+--every-node} | tee .cache/install.out || true
+  bash test/install.sh "${installs[@]}" | tee .cache/install.out || true
   package=$(sed -nE 's/^install: ([0-9]+) passed, ([0-9]+) failed$/\1 \2/p' .cache/install.out)
   package=${package:-0 1}
   count "${package% *}" "${package#* }"
@@ -64,7 +67,7 @@ fi
 # teardown_suite fails on a change that no script lists. It is not among the planned tests.
 if grep -q '^not ok .* teardown_suite' .cache/bats.tap; then count 0 1; else count 1 0; fi
 
-if [[ -n "${all}" ]]; then
+if [[ "${scope}" != '--quick' ]]; then
   announce 'declared changes that no test makes'
   if npx tsx test/changes/check.ts --unmatched; then count 1 0; else count 0 1; fi
 fi

@@ -5,8 +5,8 @@ export default defineConfig({
   root: fileURLToPath(new URL('..', import.meta.url)),
   test: {
     include: ['test/{browser,compiler,conventions,databases}/**/*.test.ts', 'test/*.test.ts'],
-    // A file that begins with @module-tag slow runs with `npm run test:all`, not with `npm test`.
-    tags: [{ name: 'slow' }],
+    // `npm test` leaves out what is slow, and CI what is exhaustive. `npm run test:all` runs both.
+    tags: [{ name: 'slow' }, { name: 'exhaustive' }],
     // vitest leaves one processor to the person at the keyboard; nobody waits for another window here.
     maxWorkers: '100%',
     // A machine that does other things at the same time makes no test fail.

@@ -18,8 +18,7 @@ import { findUndeclaredChanges } from '../changes/drift.ts';
 import { createCluster, readRecording, respond } from './cluster.ts';
 
 const quickJq = 'test/scripts/quick-jq.sh';
-// Test files run in parallel, and only one may download it.
-await $`flock ${quickJq} bash ${quickJq}`;
+await $`bash ${quickJq}`;
 
 const templates = loadTemplates();
 const recordedDataDirectory = '/data/pgedge/control-plane';

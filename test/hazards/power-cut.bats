@@ -62,20 +62,25 @@ resumes() {
   interrupt_everywhere "$@"
 }
 
-for name in "${prepare}" "${restore}" "${rewrite}" "${start}" "${reattach}" "${verify}" "${remove}" "${join}" \
-  total-loss/{01-prepare-on-node-1,05-reattach-on-node-2}.sh "${five}/10-start-clients-on-eu-1.sh"; do
-  bats_test_function --description "${name} resumes after any interruption" -- resumes rerun "${name}"
-done
-
+# CI interrupts the scripts that replace etcd's data.
 for name in "${restore}" "${rewrite}"; do
-  bats_test_function --description "${name} resumes after a reboot at any point" -- resumes reboot_and_rerun "${name}"
+  bats_test_function --description "${name} resumes after any interruption" -- resumes rerun "${name}"
+  bats_test_function --tags exhaustive --description "${name} resumes after a reboot at any point" \
+    -- resumes reboot_and_rerun "${name}"
 done
 
+for name in "${prepare}" "${start}" "${reattach}" "${verify}" "${remove}" "${join}" \
+  total-loss/{01-prepare-on-node-1,05-reattach-on-node-2}.sh "${five}/10-start-clients-on-eu-1.sh"; do
+  bats_test_function --tags exhaustive --description "${name} resumes after any interruption" -- resumes rerun "${name}"
+done
+
+# bats test_tags=exhaustive
 @test "a rollback on the recovery host resumes after any interruption" {
   world_after "${start}"
   interrupt_everywhere rerun "${undo}" --drop-writes-since-restore
 }
 
+# bats test_tags=exhaustive
 @test "a rollback on a returning host resumes after any interruption" {
   world_before "${reattach}"
   set_state host/host-2/join-fails 1
