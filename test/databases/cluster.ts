@@ -172,6 +172,12 @@ function runEtcdctl(cluster: Cluster, command: string, key: string, input: strin
   if (command.includes('--keys-only plan-recovery/')) {
     return [...etcd.keys()].filter((name) => name.startsWith(key)).join('\n\n');
   }
+  if (command.includes('-w json --prefix /patroni/')) {
+    const below = [...etcd].filter(([name]) => name.startsWith(key));
+    return JSON.stringify({
+      kvs: below.map(([name, value]) => ({ key: btoa(name), value: btoa(value) })),
+    });
+  }
   const hostKey = `${keyRoot}/hosts/host-1`;
   if (command.includes('--keys-only')) return hostKey.startsWith(key) ? hostKey : '';
   const spec =
