@@ -26,17 +26,17 @@
 #     177   etcdctl alarm disarm  [rarely, if etcd had reached its quota]
 #     143   etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)
 #   hold_promotions:  [if a database node has replicas]
-#    1424   etcdctl put plan-recovery/holds/<node> ...
-#    1426   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
-#    1429   etcdctl del --prefix /patroni/<node>/members/
-#    1431   etcdctl del /patroni/<node>/failover
-#    1451   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1453   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1425   etcdctl put plan-recovery/holds/<node> ...
+#    1427   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
+#    1430   etcdctl del --prefix /patroni/<node>/members/
+#    1432   etcdctl del /patroni/<node>/failover
+#    1452   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1454   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #   reissue_server_certificate:  [rarely, if this host has moved]
 #    1104   write certificates/etcd-server.crt...  (signed for the new address; the original is kept)
 #   repoint_instances:  [rarely, if this host has moved]
-#    1149   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    1530   docker stop <container>  (of that instance, if it is running)
+#    1150   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
+#    1531   docker stop <container>  (of that instance, if it is running)
 #   invalidate_auth_tokens:
 #     153   etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)
 #   stop_restored_etcd:
@@ -1112,7 +1112,8 @@ reissue_certificate() {
   names=$(openssl x509 -noout -ext subjectAltName -in "${path}.crt" | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
   printf '%s\n' 'keyUsage=critical,digitalSignature,keyEncipherment' 'extendedKeyUsage=serverAuth,clientAuth' \
     "subjectAltName=${names},IP:${ADDRESS}" >"${SCRATCH}/extensions"
-  if ! openssl x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" -out "${SCRATCH}/request" &>"${SCRATCH}/error"; then
+  if ! openssl x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" \
+    -out "${SCRATCH}/request" &>"${SCRATCH}/error"; then
     die 75 "could not make a signing request from ${path}.crt and its key: $(<"${SCRATCH}/error")" \
       'restore both files from a backup, then run this script again'
   fi

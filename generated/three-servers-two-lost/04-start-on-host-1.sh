@@ -20,38 +20,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_service:
-#    2387   docker service update --replicas 1 ... control-plane_host-1
+#    2389   docker service update --replicas 1 ... control-plane_host-1
 #   hold_returning_servers:
-#    2226   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
+#    2228   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
 #   publish_recovery:
 #     187   etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup was restored]
 #     190   etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)
 #   restore_database_services:  [rarely, if phase 1 has created a new Swarm]
-#    2076   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2027   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2078   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2029   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
-#    1346   etcdctl put plan-recovery/repairs/<instance> ...
+#    1347   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
-#    1509   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1511   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1514   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1516   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2243   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2269   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1889   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1891   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1833   etcdctl user grant-role instance-<instance> ...
-#    1835   etcdctl del plan-recovery/quarantine/<instance>
-#    1984   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1986   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1692   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1546   etcdctl del plan-recovery/holds/<node>
-#    1773   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1775   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2256   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1773   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1775   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1533 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    1510   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1512   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1515   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1517   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2245   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2271   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1890   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1892   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1834   etcdctl user grant-role instance-<instance> ...
+#    1836   etcdctl del plan-recovery/quarantine/<instance>
+#    1985   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1987   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1693   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1547   etcdctl del plan-recovery/holds/<node>
+#    1774   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1776   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2258   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1774   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1776   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1534 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1263,7 +1263,8 @@ require_base_tools() {
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
-  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
+  api_get /v1/databases \
+    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
 }
 
 list_databases() { get_databases | jq -r '.[].id'; }
@@ -1291,7 +1292,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
 }
 
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
@@ -2008,7 +2009,8 @@ restore_database_services() {
   node_ids=$(docker_retry node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
   nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
-    input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries')
+    input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ' 2>/dev/null) || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
   for database in ${databases}; do
     restore_database "${database}" "${nodes}"
   done

@@ -21,51 +21,51 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#    2412   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    2483 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    2394   POST http://docker/swarm/join  (on Docker's socket)
+#    2414   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    2485 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    2396   POST http://docker/swarm/join  (on Docker's socket)
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
-#    2521   docker service update ... --constraint-add node.id==<node> control-plane_host-3
-#    2524 ! docker node demote <old node>
-#    2526 ! docker node rm --force <old node>
+#    2523   docker service update ... --constraint-add node.id==<node> control-plane_host-3
+#    2526 ! docker node demote <old node>
+#    2528 ! docker node rm --force <old node>
 #   leave_old_cluster:
-#    2656   docker kill <container>  (of control-plane_host-3)
+#    2658   docker kill <container>  (of control-plane_host-3)
 #     520   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
 #     260   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
 #     587   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
 #   apply_new_address:  [rarely, if this host has moved]
-#    2464   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-3
+#    2466   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-3
 #   repoint_instances:  [rarely, if this host or the recovery host has moved]
 #    1097   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    2492   docker stop <container>  (of that instance, if it is running)
+#    2494   docker stop <container>  (of that instance, if it is running)
 #   start_member:
-#    2670   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-3  [rarely, if a rollback has scaled it down]
+#    2672   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-3  [rarely, if a rollback has scaled it down]
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
-#    2146   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2097   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2148   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2099   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
-#    1417   etcdctl put plan-recovery/repairs/<instance> ...
+#    1418   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
-#    1580   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1582   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1585   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1587   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2276   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2302   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1960   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1962   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1904   etcdctl user grant-role instance-<instance> ...
-#    1906   etcdctl del plan-recovery/quarantine/<instance>
-#    2054   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2056   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1763   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1617   etcdctl del plan-recovery/holds/<node>
-#    1844   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1846   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2289   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1844   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1846   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1604 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    1581   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1583   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1586   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1588   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2278   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2304   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1961   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1963   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1905   etcdctl user grant-role instance-<instance> ...
+#    1907   etcdctl del plan-recovery/quarantine/<instance>
+#    2055   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2057   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1764   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1618   etcdctl del plan-recovery/holds/<node>
+#    1845   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1847   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2291   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1845   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1847   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1605 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1334,7 +1334,8 @@ require_base_tools() {
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
-  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
+  api_get /v1/databases \
+    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
 }
 
 list_databases() { get_databases | jq -r '.[].id'; }
@@ -1362,7 +1363,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
 }
 
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
@@ -2078,7 +2079,8 @@ restore_database_services() {
   node_ids=$(docker_retry node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
   nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
-    input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries')
+    input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ' 2>/dev/null) || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
   for database in ${databases}; do
     restore_database "${database}" "${nodes}"
   done

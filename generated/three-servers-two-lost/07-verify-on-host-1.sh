@@ -22,18 +22,18 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1874   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1876   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1875   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1877   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   restart_hosts:
-#    2168   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
+#    2170   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
 #   close_recovery:
-#    2219   docker node update --label-rm plan.recovery <node>
-#    1966   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
-#    1917   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
+#    2221   docker node update --label-rm plan.recovery <node>
+#    1968   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
+#    1919   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
 #   verify_databases:
-#    1874   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1876   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1708   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    1875   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1877   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1709   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1124,14 +1124,15 @@ require_base_tools() {
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
-  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
+  api_get /v1/databases \
+    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
 }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
 get_database() {
   local database="$1"
-  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
+  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)' 2>/dev/null
 }
 
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
@@ -1157,7 +1158,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
 }
 
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
@@ -1761,9 +1762,9 @@ get_database_row() {
 
 # Writes the current row of each database to a file, four at a time. The file is empty if the row could not be read.
 sample_databases() (
-  local databases="$1"
+  local ids="$1"
   local database row
-  for database in ${databases}; do
+  for database in ${ids}; do
     while (($(jobs -pr | wc -l) >= 4)); do wait -n || true; done
     {
       row=$(get_database_row "${database}" 2>/dev/null) || row=''
@@ -1898,7 +1899,8 @@ restore_database_services() {
   node_ids=$(docker_retry node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
   nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
-    input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries')
+    input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ' 2>/dev/null) || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
   for database in ${databases}; do
     restore_database "${database}" "${nodes}"
   done
@@ -2193,7 +2195,7 @@ probe_new_task() {
   if [[ -z "${task}" || "${task}" == "${old_task}" ]]; then
     echo stopping
   else
-    docker_once inspect "${task}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+    docker_once inspect "${task}" | jq -ner 'input[0].Status.State | strings' 2>/dev/null || echo unknown
   fi
 }
 

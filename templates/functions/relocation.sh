@@ -70,7 +70,8 @@ reissue_certificate() {
   names=$(openssl x509 -noout -ext subjectAltName -in "${path}.crt" | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
   printf '%s\n' 'keyUsage=critical,digitalSignature,keyEncipherment' 'extendedKeyUsage=serverAuth,clientAuth' \
     "subjectAltName=${names},IP:${ADDRESS}" >"${SCRATCH}/extensions"
-  if ! openssl x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" -out "${SCRATCH}/request" &>"${SCRATCH}/error"; then
+  if ! openssl x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" \
+    -out "${SCRATCH}/request" &>"${SCRATCH}/error"; then
     die 75 "could not make a signing request from ${path}.crt and its key: $(<"${SCRATCH}/error")" \
       'restore both files from a backup, then run this script again'
   fi

@@ -226,6 +226,24 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
     },
   ],
   [
+    /Fix: wait for (\S+) to start, or run recover\.sh there.*run recover\.sh --gone/u,
+    (situation, list) => {
+      const hosts = list.split(',');
+      const intact = hosts.find((host) => !hasLostDisk(situation, host));
+      return [intact ? recoverOn(intact) : removeHosts(situation, hosts)];
+    },
+  ],
+  [
+    /Fix: if a primary still runs on (\S+), stop that instance/u,
+    (situation, hosts) => {
+      for (const host of situation.operator.scenario.replica?.hosts ?? []) {
+        if (hosts.split(',').includes(host))
+          changeWorld(`stop_patroni app-n1-${host.replaceAll('-', '')}`);
+      }
+      return waitAndRetry(situation);
+    },
+  ],
+  [
     /Fix: run on \S+: bash recover\.sh --gone (\S+); then on/u,
     (situation, host) => [removeHosts(situation, [host]), recoverOn(host)],
   ],

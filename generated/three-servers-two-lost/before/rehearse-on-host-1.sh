@@ -24,8 +24,8 @@
 #   create_backup:
 #    1265   etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)
 #   restore_rehearsed_backup:
-#    1883   etcdutl snapshot restore $RUN_DIR/snapshot.db --data-dir $RUN_DIR/copy ...
-#    1888   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on loopback only)
+#    1884   etcdutl snapshot restore $RUN_DIR/snapshot.db --data-dir $RUN_DIR/copy ...
+#    1889   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on loopback only)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1506,7 +1506,7 @@ report_exposure() {
 # loss that has this effect, as a count and in words), offHost (yes, no or unknown), and the age of the newest backup.
 list_exposure() {
   local hosts down voters key
-  if ! hosts=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -nc 'input.hosts'); then
+  if ! hosts=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -nc 'input.hosts' 2>/dev/null); then
     die 75 "the API at ${API_URL} does not list the hosts" 'run this script again'
   fi
   down=$(jq -c 'map(select(.status.state == "unreachable").id)' <<<"${hosts}")
@@ -1554,7 +1554,8 @@ describe_quorum() {
 describe_database() {
   local database="$1"
   local entry repository age='none'
-  if ! entry=$(api_request 15 -f "${API_URL}/v1/databases/${database}" | jq -nce 'input | select(.spec.nodes)'); then
+  if ! entry=$(api_request 15 -f "${API_URL}/v1/databases/${database}" \
+    | jq -nce 'input | select(.spec.nodes)' 2>/dev/null); then
     warn "database ${database} is missing from the table, because the API at ${API_URL} does not describe it"
     return
   fi

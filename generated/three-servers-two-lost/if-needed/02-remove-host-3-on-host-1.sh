@@ -34,38 +34,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    2148   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2150   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2152   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2154   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   announce:  [rarely, if the cluster has kept its quorum]
 #     440   etcdctl put plan-recovery ...
 #   drop_membership:  [rarely, if --reattach is given]
-#    2295   docker service update --replicas 0 ... control-plane_host-3
-#    1872 ! etcdctl member remove <the member of host-3>
+#    2299   docker service update --replicas 0 ... control-plane_host-3
+#    1876 ! etcdctl member remove <the member of host-3>
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    1934   etcdctl put plan-recovery/restore/$database
-#    1168   etcdctl put plan-recovery/removed/$database
-#    1818 ! etcdctl user delete instance-<instance>
-#    2105 ! docker service rm <service>  (each one of $database)
-#    1406 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
-#    1386 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#    1938   etcdctl put plan-recovery/restore/$database
+#    1169   etcdctl put plan-recovery/removed/$database
+#    1822 ! etcdctl user delete instance-<instance>
+#    2109 ! docker service rm <service>  (each one of $database)
+#    1407 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
+#    1387 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   remove_database_hosts:
-#    2148   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2150   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1797 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
-#    2079 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2088   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    1168   etcdctl put plan-recovery/removed/$database
+#    2152   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2154   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1801 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
+#    2083 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2092   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    1169   etcdctl put plan-recovery/removed/$database
 #   revoke_removed_logins:
-#    1818 ! etcdctl user delete instance-<instance>
+#    1822 ! etcdctl user delete instance-<instance>
 #   retire_service:
-#    2295   docker service update --replicas 0 ... control-plane_host-3
+#    2299   docker service update --replicas 0 ... control-plane_host-3
 #   remove_host_entry:
-#    1168   etcdctl put plan-recovery/removed/<database>
-#    1854   etcdctl del plan-recovery/retired/host-3
-#    1856 ! DELETE http://192.168.104.1:3000/v1/hosts/host-3
-#    1872 ! etcdctl member remove <the member of host-3>
+#    1169   etcdctl put plan-recovery/removed/<database>
+#    1858   etcdctl del plan-recovery/retired/host-3
+#    1860 ! DELETE http://192.168.104.1:3000/v1/hosts/host-3
+#    1876 ! etcdctl member remove <the member of host-3>
 #   record_retirement:  [rarely, if --retire is given]
-#    1888   etcdctl put plan-recovery/retired/host-3
+#    1892   etcdctl put plan-recovery/retired/host-3
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1107,14 +1107,15 @@ is_responding() {
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
-  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
+  api_get /v1/databases \
+    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
 }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
 get_database() {
   local database="$1"
-  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
+  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)' 2>/dev/null
 }
 
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
@@ -1140,7 +1141,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
 }
 
 # Prints what earlier scripts recorded about a database, or an empty record:
@@ -1708,15 +1709,18 @@ wait_for_primaries() {
   state=$(probe_primaries "${database}" "${directory}/removal.json")
   if [[ "${state}" == 'ready' ]]; then return 0; fi
   require_no_hold "${database}" "${directory}/removal.json"
-  wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
-    probe_primaries "${database}" "${directory}/removal.json"
+  if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
+    probe_primaries "${database}" "${directory}/removal.json"; then
+    die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
+      "if a primary still runs on $(<"${directory}/removed-hosts"), stop that instance, so that its replica takes over. Then run this script again"
+  fi
 }
 
 # Since Control Plane 1.0, removing a host updates every database that can be modified, and so waits for all their hosts.
 require_removable_host() {
   local lost_hosts="$1"
   local version database directory
-  version=$(api_get /v1/version | jq -nr 'input.version // ""') \
+  version=$(api_get /v1/version | jq -nr 'input.version // ""' 2>/dev/null) \
     || die 75 "could not read the Control Plane's version from ${RECOVERY_API}" 'run this script again'
   if [[ ! "${version}" =~ ^v?[1-9][0-9]*\. ]]; then return 0; fi
   load_databases
@@ -2051,7 +2055,7 @@ get_noted_update() {
       if $status == "completed" then "completed"
       elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
       elif any($updates[]; .status == "completed") then "superseded"
-      else "failed" end)}'
+      else "failed" end)}' 2>/dev/null
 }
 
 # Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.

@@ -37,55 +37,55 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    2906   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2908   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2910   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2912   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    2420   etcdctl put plan-recovery/restore/$database
-#     968   etcdctl put plan-recovery/removed/$database
-#    2191 ! etcdctl user delete instance-<instance>
-#    2856 ! docker service rm <service>  (each one of $database)
-#    1334 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
-#    1314 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#    2424   etcdctl put plan-recovery/restore/$database
+#     969   etcdctl put plan-recovery/removed/$database
+#    2195 ! etcdctl user delete instance-<instance>
+#    2860 ! docker service rm <service>  (each one of $database)
+#    1335 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
+#    1315 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   restore_from_repository:  [rarely, if --restore-database was given]
-#    2527   etcdctl del plan-recovery/restore/$database
-#    1314 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
-#    2567   etcdctl put plan-recovery/restore/$database
-#    2569   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
-#    2906   docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]
-#    2908   docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#     968   etcdctl put plan-recovery/removed/$database
-#    2906   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2908   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2180 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2746 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2755   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    1946 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2746 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2755   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    1973   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2746 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2755   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2399   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
+#    2531   etcdctl del plan-recovery/restore/$database
+#    1315 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#    2571   etcdctl put plan-recovery/restore/$database
+#    2573   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
+#    2910   docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]
+#    2912   docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#     969   etcdctl put plan-recovery/removed/$database
+#    2910   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2912   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2184 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2750 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2759   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    1947 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2750 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2759   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1974   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2750 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2759   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2403   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
 #   rebuild_database:
-#    2906   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2908   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2180 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2746 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2755   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#     968   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1946 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2746 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2755   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#     968   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
-#     968   etcdctl put plan-recovery/removed/$database
-#    1973   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2746 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2755   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2399   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
+#    2910   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2912   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2184 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2750 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2759   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#     969   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
+#    1947 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2750 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2759   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#     969   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
+#     969   etcdctl put plan-recovery/removed/$database
+#    1974   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2750 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2759   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2403   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
 #   verify_databases:
-#    2906   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2908   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2295   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2910   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2912   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2299   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -894,14 +894,15 @@ is_responding() {
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
-  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
+  api_get /v1/databases \
+    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
 }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
 get_database() {
   local database="$1"
-  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
+  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)' 2>/dev/null
 }
 
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
@@ -927,7 +928,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
 }
 
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
@@ -2107,8 +2108,11 @@ wait_for_primaries() {
   state=$(probe_primaries "${database}" "${directory}/removal.json")
   if [[ "${state}" == 'ready' ]]; then return 0; fi
   require_no_hold "${database}" "${directory}/removal.json"
-  wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
-    probe_primaries "${database}" "${directory}/removal.json"
+  if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
+    probe_primaries "${database}" "${directory}/removal.json"; then
+    die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
+      "if a primary still runs on $(<"${directory}/removed-hosts"), stop that instance, so that its replica takes over. Then run this script again"
+  fi
 }
 
 # Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
@@ -2718,7 +2722,7 @@ get_noted_update() {
       if $status == "completed" then "completed"
       elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
       elif any($updates[]; .status == "completed") then "superseded"
-      else "failed" end)}'
+      else "failed" end)}' 2>/dev/null
 }
 
 # Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.
@@ -2785,9 +2789,9 @@ get_database_row() {
 
 # Writes the current row of each database to a file, four at a time. The file is empty if the row could not be read.
 sample_databases() (
-  local databases="$1"
+  local ids="$1"
   local database row
-  for database in ${databases}; do
+  for database in ${ids}; do
     while (($(jobs -pr | wc -l) >= 4)); do wait -n || true; done
     {
       row=$(get_database_row "${database}" 2>/dev/null) || row=''

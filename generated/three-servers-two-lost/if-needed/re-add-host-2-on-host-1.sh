@@ -30,25 +30,25 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   rebuild_database:
-#    2394   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2396   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    1903 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2242 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2251   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#     883   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1709 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2242 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2251   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#     883   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
-#     883   etcdctl put plan-recovery/removed/$database
-#    1736   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2242 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2251   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2079   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
+#    2398   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2400   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    1907 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2246 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2255   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#     884   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
+#    1710 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2246 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2255   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#     884   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
+#     884   etcdctl put plan-recovery/removed/$database
+#    1737   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2246 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2255   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2083   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
 #   verify_databases:
-#    2394   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2396   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2004   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2398   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2400   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2008   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -809,14 +809,15 @@ require_base_tools() {
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
-  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
+  api_get /v1/databases \
+    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
 }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
 get_database() {
   local database="$1"
-  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
+  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)' 2>/dev/null
 }
 
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
@@ -842,7 +843,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
 }
 
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
@@ -1842,8 +1843,11 @@ wait_for_primaries() {
   state=$(probe_primaries "${database}" "${directory}/removal.json")
   if [[ "${state}" == 'ready' ]]; then return 0; fi
   require_no_hold "${database}" "${directory}/removal.json"
-  wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
-    probe_primaries "${database}" "${directory}/removal.json"
+  if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
+    probe_primaries "${database}" "${directory}/removal.json"; then
+    die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
+      "if a primary still runs on $(<"${directory}/removed-hosts"), stop that instance, so that its replica takes over. Then run this script again"
+  fi
 }
 
 # Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
@@ -2214,7 +2218,7 @@ get_noted_update() {
       if $status == "completed" then "completed"
       elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
       elif any($updates[]; .status == "completed") then "superseded"
-      else "failed" end)}'
+      else "failed" end)}' 2>/dev/null
 }
 
 # Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.
@@ -2281,9 +2285,9 @@ get_database_row() {
 
 # Writes the current row of each database to a file, four at a time. The file is empty if the row could not be read.
 sample_databases() (
-  local databases="$1"
+  local ids="$1"
   local database row
-  for database in ${databases}; do
+  for database in ${ids}; do
     while (($(jobs -pr | wc -l) >= 4)); do wait -n || true; done
     {
       row=$(get_database_row "${database}" 2>/dev/null) || row=''

@@ -13,7 +13,7 @@ report_exposure() {
 # loss that has this effect, as a count and in words), offHost (yes, no or unknown), and the age of the newest backup.
 list_exposure() {
   local hosts down voters key
-  if ! hosts=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -nc 'input.hosts'); then
+  if ! hosts=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -nc 'input.hosts' 2>/dev/null); then
     die 75 "the API at ${API_URL} does not list the hosts" 'run this script again'
   fi
   down=$(jq -c 'map(select(.status.state == "unreachable").id)' <<<"${hosts}")
@@ -61,7 +61,8 @@ describe_quorum() {
 describe_database() {
   local database="$1"
   local entry repository age='none'
-  if ! entry=$(api_request 15 -f "${API_URL}/v1/databases/${database}" | jq -nce 'input | select(.spec.nodes)'); then
+  if ! entry=$(api_request 15 -f "${API_URL}/v1/databases/${database}" \
+    | jq -nce 'input | select(.spec.nodes)' 2>/dev/null); then
     warn "database ${database} is missing from the table, because the API at ${API_URL} does not describe it"
     return
   fi

@@ -2,14 +2,15 @@
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() {
-  api_get /v1/databases | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []'
+  api_get /v1/databases \
+    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
 }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
 get_database() {
   local database="$1"
-  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)'
+  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)' 2>/dev/null
 }
 
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
@@ -35,7 +36,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)'
+  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
 }
 
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so

@@ -161,15 +161,18 @@ wait_for_primaries() {
   state=$(probe_primaries "${database}" "${directory}/removal.json")
   if [[ "${state}" == 'ready' ]]; then return 0; fi
   require_no_hold "${database}" "${directory}/removal.json"
-  wait_for "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
-    probe_primaries "${database}" "${directory}/removal.json"
+  if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
+    probe_primaries "${database}" "${directory}/removal.json"; then
+    die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
+      "if a primary still runs on $(<"${directory}/removed-hosts"), stop that instance, so that its replica takes over. Then run this script again"
+  fi
 }
 
 # Since Control Plane 1.0, removing a host updates every database that can be modified, and so waits for all their hosts.
 require_removable_host() {
   local lost_hosts="$1"
   local version database directory
-  version=$(api_get /v1/version | jq -nr 'input.version // ""') \
+  version=$(api_get /v1/version | jq -nr 'input.version // ""' 2>/dev/null) \
     || die 75 "could not read the Control Plane's version from ${RECOVERY_API}" 'run this script again'
   if [[ ! "${version}" =~ ^v?[1-9][0-9]*\. ]]; then return 0; fi
   load_databases

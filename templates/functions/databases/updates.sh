@@ -116,7 +116,7 @@ get_noted_update() {
       if $status == "completed" then "completed"
       elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
       elif any($updates[]; .status == "completed") then "superseded"
-      else "failed" end)}'
+      else "failed" end)}' 2>/dev/null
 }
 
 # Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.

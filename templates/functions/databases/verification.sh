@@ -38,9 +38,9 @@ get_database_row() {
 
 # Writes the current row of each database to a file, four at a time. The file is empty if the row could not be read.
 sample_databases() (
-  local databases="$1"
+  local ids="$1"
   local database row
-  for database in ${databases}; do
+  for database in ${ids}; do
     while (($(jobs -pr | wc -l) >= 4)); do wait -n || true; done
     {
       row=$(get_database_row "${database}" 2>/dev/null) || row=''
