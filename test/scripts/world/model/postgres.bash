@@ -49,12 +49,16 @@ is_patroni_running() {
 
 # Records the instances of a database, and gives a node with a replica its first primary.
 deploy_instances() {
-  local database="$1" id host scope
+  local database="$1" id host scope file
   rm -f -- "${STATE_DIR}/instance/${database}"-*
   while read -r id host scope; do
     put "instance/${id}" "${host} ${scope}"
   done < <(jq -r '.id as $id | .instances[]? | "\(.id) \(.host_id) \($id):\(.node_name)"' \
     "${STATE_DIR}/database/${database}.json")
+  # An instance that is added again gets a new service.
+  for file in "${STATE_DIR}"/stopped/*; do
+    if [[ ! -e "${STATE_DIR}/instance/${file##*/}" ]]; then rm -f -- "${file}"; fi
+  done
   [[ -e "${STATE_DIR}/replicated" ]] || return 0
   list_replicated
   if ((${#REPLICATED[@]} == 0)); then rm -f -- "${STATE_DIR}"/{replicated,primary,keys/*/%patroni%*}; fi
