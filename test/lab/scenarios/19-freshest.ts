@@ -14,7 +14,10 @@ import { type Survivors, survivors } from '../stale.ts';
 const carried = '/root/bundles';
 
 /** Seconds that triage.sh may take, while the lab's machines share one computer. */
-const limit = 10;
+const usualLimit = 10;
+
+/** Its own limit for a local check, which a Docker that hangs uses up. */
+const localCheckLimit = 25;
 
 export const freshest: Scenario = {
   name: '19',
@@ -57,6 +60,7 @@ async function triage(
   host: Host,
   state: string,
   wanted: number,
+  limit = usualLimit,
   again = true,
 ): Promise<{ readonly text: string; readonly time: string }> {
   const began = Date.now();
@@ -67,7 +71,7 @@ async function triage(
   // For some seconds after a loss a member can still name a leader.
   if (again && ran.status === 75 && ran.stdout.includes('again in 15 s')) {
     await sleep(15_000);
-    return triage(stage, host, state, wanted, false);
+    return triage(stage, host, state, wanted, limit, false);
   }
   if (ran.status !== wanted || seconds > limit) {
     throw new Error(`${time}, wanted ${wanted} within ${limit} s\n${ran.stdout}${ran.stderr}`);
@@ -80,7 +84,9 @@ async function triageWithoutDocker(stage: Stage, host: Host): Promise<readonly s
   const signal = (name: string) => run(host.machine, ['pkill', `-${name}`, '-x', 'dockerd']);
   const socket = '/var/run/docker.sock';
   await signal('STOP');
-  const hung = await triage(stage, host, 'Docker hangs', 3).finally(() => signal('CONT'));
+  const hung = await triage(stage, host, 'Docker hangs', 3, usualLimit + localCheckLimit).finally(
+    () => signal('CONT'),
+  );
   await run(host.machine, ['mv', socket, `${socket}.away`]);
   const off = await triage(stage, host, 'Docker is off', 3).finally(() =>
     run(host.machine, ['mv', `${socket}.away`, socket]),
