@@ -32,30 +32,30 @@
 #    1256   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
 #     461   {chown,chmod,chcon} ... $RUN_DIR/half
 #   revive_swarm:  [if the Swarm has no leader]
-#    2775   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
-#    2760 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
+#    2774   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
+#    2759 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
 #   leave_swarm:  [rarely, if this host has moved]
 #    2543 ! docker swarm leave --force  (stops all of that Swarm's containers here)
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
-#    3289   docker pull <image>  [if the image is not on this machine]
+#    3288   docker pull <image>  [if the image is not on this machine]
 #    2308   write <path>  (each other file of the backup that is missing here)
-#    3266 ! docker swarm init --advertise-addr <address>
-#    3272   docker node update --availability drain <node>
-#    3274   docker stack deploy --resolve-image never --compose-file - control-plane
+#    3265 ! docker swarm init --advertise-addr <address>
+#    3271   docker node update --availability drain <node>
+#    3273   docker stack deploy --resolve-image never --compose-file - control-plane
 #    2504   docker service scale <service>=0
 #    2578   docker service update ... --constraint-add node.id==<node> control-plane_host-1
 #    2581 ! docker node demote <old node>
 #    2583 ! docker node rm --force <old node>
 #   stop_old_member:
-#    2898   docker service scale control-plane_host-1=0
-#    2920   docker kill <container>  (of control-plane_host-1)
+#    2897   docker service scale control-plane_host-1=0
+#    2919   docker kill <container>  (of control-plane_host-1)
 #    1414   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
 #    1419   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
 #   scale_down_hosts:
 #    2504   docker service scale {control-plane_host-2,control-plane_host-3}=0
 #   stop_database_containers:  [if the Swarm has no leader]
-#    2795   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)
-#    2798   docker kill <container>  (once its Postgres has stopped)
+#    2794   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)
+#    2797   docker kill <container>  (once its Postgres has stopped)
 #   apply_new_address:  [rarely, if this host has moved]
 #    2524   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1
 #   install_credentials:  [rarely, if this host has lost its credentials]
@@ -63,7 +63,7 @@
 #    1743   write {certificates,generated.config.json}  (from the backup)
 #    2308   write <path>  (each other file of the backup that is missing here)
 #   finish_preparation:
-#    2942   docker node update --availability active --label-add plan.recovery=<recovery> <node>
+#    2941   docker node update --availability active --label-add plan.recovery=<recovery> <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -2652,11 +2652,10 @@ assess_swarm() {
 }
 
 require_swarm_manager() {
-  local node_state is_manager error
+  local fields node_state is_manager error
   local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
-  node_state=$(get_docker_info .Swarm.LocalNodeState)
-  is_manager=$(get_docker_info .Swarm.ControlAvailable)
-  error=$(get_docker_info .Swarm.Error)
+  fields=$(get_docker_info '.Swarm | "\(.LocalNodeState) \(.ControlAvailable) \(.Error // "")"')
+  read -r node_state is_manager error <<<"${fields}"
   case "${node_state}:${is_manager}" in
     active:true | pending:true) ;;
     locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;

@@ -20,38 +20,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_service:
-#    2389   docker service update --replicas 1 ... control-plane_host-1
+#    2421   docker service update --replicas 1 ... control-plane_host-1
 #   hold_returning_servers:
-#    2228   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
+#    2238   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
 #   publish_recovery:
-#     187   etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup was restored]
-#     190   etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)
+#     188   etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup was restored]
+#     191   etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)
 #   restore_database_services:  [rarely, if phase 1 has created a new Swarm]
-#    2078   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2029   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2088   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2039   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
-#    1347   etcdctl put plan-recovery/repairs/<instance> ...
+#    1357   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
-#    1510   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1512   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1515   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1517   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2245   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2271   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1890   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1892   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1834   etcdctl user grant-role instance-<instance> ...
-#    1836   etcdctl del plan-recovery/quarantine/<instance>
-#    1985   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1987   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1693   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1547   etcdctl del plan-recovery/holds/<node>
-#    1774   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1776   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2258   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1774   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1776   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1534 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    1520   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1522   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1525   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1527   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2255   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2281   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1899   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1901   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1843   etcdctl user grant-role instance-<instance> ...
+#    1845   etcdctl del plan-recovery/quarantine/<instance>
+#    1994   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1996   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1703   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1557   etcdctl del plan-recovery/holds/<node>
+#    1783   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1785   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2268   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1783   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1785   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1544 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -153,6 +153,7 @@ apply() {
       hold_returning_servers 'host-2' 'host-3'
   fi
   step "4.4 Announce recovery ${RUN_DIR##*/} to the other hosts" publish_recovery
+  step "4.4 Verify that Docker's overlay networking is up" require_overlay_networking
   if [[ -e plan-recovery/new-swarm ]]; then
     # Rarely: phase 1 has created a new Swarm
     step "4.4 Recreate the databases' networks and services in the new Swarm" restore_database_services
@@ -205,6 +206,18 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
 # Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
@@ -218,7 +231,7 @@ probe_api() {
 }
 
 # Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_get /v1/hosts | jq -nce 'input.hosts | arrays' 2>/dev/null; }
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
 
 # Sets HOST_ENTRIES, for is_registered and get_host_field.
 load_host_entries() {
@@ -1262,10 +1275,7 @@ require_base_tools() {
 }
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
-get_databases() {
-  api_get /v1/databases \
-    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
-}
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
@@ -1292,7 +1302,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
+  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
@@ -1572,7 +1582,7 @@ get_held_node() {
 
 # Readmits this host's instances, and releases every hold that can be released now. Explains the others.
 release_promotion_holds() {
-  local scopes scope verdict deadline
+  local scopes scope verdict outcome deadline
   HELD_NODES=()
   # Rarely: a rollback has stopped instances
   resume_stopped_instances
@@ -1585,8 +1595,9 @@ release_promotion_holds() {
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
       verdict=$(assess_hold "${scope}")
-      if jq -e '.outcome == "starting"' <<<"${verdict}" >/dev/null && is_before "${deadline}"; then continue; fi
-      settle_hold "${scope}" "${verdict}"
+      outcome=$(jq -r .outcome <<<"${verdict}")
+      if [[ "${outcome}" == 'starting' ]] && is_before "${deadline}"; then continue; fi
+      settle_hold "${scope}" "${outcome}" "${verdict}"
       scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
     done
     if [[ -n "${scopes}" ]]; then sleep 0.3; fi
@@ -1602,8 +1613,8 @@ release_promotion_holds() {
 assess_hold() {
   local scope="$1"
   local node verdict
-  node=$(get_held_node "${scope}")
-  if [[ -z "${node}" ]] || jq -e '.instances == []' <<<"${node}" >/dev/null; then
+  node=$(get_held_node "${scope}" | jq -c 'select(.instances != [])')
+  if [[ -z "${node}" ]]; then
     echo '{"outcome":"released"}'
     return
   fi
@@ -1614,19 +1625,19 @@ assess_hold() {
 # Prints each instance of a node with its state, which is null unless it has answered and has applied all its WAL.
 survey_instances() {
   local node="$1"
-  local database instance id state directory is_expected
-  database=$(jq -r .database <<<"${node}")
-  jq -c '.instances[]' <<<"${node}" | while read -r instance; do
-    id=$(jq -r .id <<<"${instance}") state='null' is_expected='false'
-    if jq -e .is_registered <<<"${instance}" >/dev/null; then
-      state=$(get_instance_state "${database}" "${id}" postgres) is_expected='true'
-    elif jq -e --arg host "${HOST}" '.host == $host' <<<"${instance}" >/dev/null; then
-      directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
-      if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
-    fi
-    jq -c --argjson state "${state}" --argjson is_expected "${is_expected}" \
-      '. + {$is_expected, state: (if $state.is_replaying then null else $state end)}' <<<"${instance}"
-  done
+  local database id host is_registered state directory is_expected
+  jq -r '"\(.database) " + (.instances[] | "\(.id) \(.host) \(.is_registered)")' <<<"${node}" \
+    | while read -r database id host is_registered; do
+      state='null' is_expected="${is_registered}"
+      if [[ "${is_registered}" == 'true' ]]; then
+        state=$(get_instance_state "${database}" "${id}" postgres)
+      elif [[ "${host}" == "${HOST}" ]]; then
+        directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
+        if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
+      fi
+      printf '{"is_expected": %s, "state": %s}\n' "${is_expected}" "${state}"
+    done \
+    | jq -nc --argjson node "${node}" '$node.instances[] | . + input | if .state.is_replaying then .state = null else . end'
 }
 
 # Reads the surveyed instances, and adds them to the node: `answered`, most advanced first, and `silent`. If it has to
@@ -1674,18 +1685,17 @@ choose_winner() {
 list_instances_ahead_of() {
   local node="$1" candidate="$2"
   local database id commits answer
-  database=$(jq -r .database <<<"${node}")
-  jq -r --arg id "${candidate}" '.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)"' <<<"${node}" \
-    | while read -r id commits; do
+  jq -r --arg id "${candidate}" \
+    '"\(.database) " + (.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)")' <<<"${node}" \
+    | while read -r database id commits; do
       answer=$(probe_commits "${database}" "${candidate}" "${commits}")
       if [[ "${answer}" != 'true' ]]; then echo "${id}"; fi
     done
 }
 
 settle_hold() {
-  local scope="$1" verdict="$2"
-  local outcome name leader
-  outcome=$(jq -r .outcome <<<"${verdict}")
+  local scope="$1" outcome="$2" verdict="$3"
+  local name leader
   if [[ "${outcome}" == 'released' ]]; then
     name=$(get_hold_name)
     leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
@@ -1696,15 +1706,15 @@ settle_hold() {
     return
   fi
   report_hold "${verdict}"
-  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${verdict}"; else HELD_NODES+=("${scope}"); fi
+  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${scope}" "${verdict}"; else HELD_NODES+=("${scope}"); fi
 }
 
 # Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
 promote_winner() {
-  local verdict="$1"
-  local scope winner record instances instance host elsewhere=''
-  scope=$(jq -r .scope <<<"${verdict}")
-  winner=$(jq -r .winner.id <<<"${verdict}")
+  local scope="$1" verdict="$2"
+  local fields winner record instances instance host elsewhere=''
+  fields=$(jq -r '.winner | "\(.id) \(.state | {timeline, position, history})"' <<<"${verdict}")
+  read -r winner record <<<"${fields}"
   instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
   for instance in ${instances}; do
     host=$(jq -r .host <<<"${instance}")
@@ -1721,7 +1731,6 @@ promote_winner() {
     HELD_NODES+=("${scope}")
     return
   fi
-  record=$(jq -c '.winner.state | {timeline, position, history}' <<<"${verdict}")
   instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
   hand_over_leader_key "${scope}" "${winner}"
@@ -2008,9 +2017,10 @@ restore_database_services() {
   if [[ -z "${databases}" ]]; then return 0; fi
   node_ids=$(docker_retry node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
-  nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
-    input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
-    ' 2>/dev/null) || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
+  # shellcheck disable=SC2016  # jq variables
+  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
+    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ') || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
   for database in ${databases}; do
     restore_database "${database}" "${nodes}"
   done
@@ -2360,6 +2370,28 @@ count_other_managers() {
 is_manager_majority() {
   local reachable="$1" others="$2"
   ((2 * (reachable + 1) > others + 1))
+}
+
+# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
+# host's network and works, but the databases on this host are cut off from all others.
+require_overlay_networking() {
+  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unknown' probe_overlay_networking; then
+    die 75 "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  elif [[ "${LAST_STATE}" == 'unknown' ]]; then
+    warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
+  fi
+}
+
+probe_overlay_networking() {
+  local sockets
+  if ! sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>/dev/null); then
+    echo unknown
+  elif [[ -n "${sockets}" ]]; then
+    echo up
+  else
+    echo down
+  fi
 }
 
 require_service_manager() { require_commands 'docker'; }

@@ -21,51 +21,51 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#    2414   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    2485 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    2396   POST http://docker/swarm/join  (on Docker's socket)
+#    2423   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    2494 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    2405   POST http://docker/swarm/join  (on Docker's socket)
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
-#    2523   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    2526 ! docker node demote <old node>
-#    2528 ! docker node rm --force <old node>
+#    2532   docker service update ... --constraint-add node.id==<node> control-plane_host-2
+#    2535 ! docker node demote <old node>
+#    2537 ! docker node rm --force <old node>
 #   leave_old_cluster:
-#    2658   docker kill <container>  (of control-plane_host-2)
-#     520   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
+#    2667   docker kill <container>  (of control-plane_host-2)
+#     532   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
 #     260   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
-#     587   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
+#     599   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
 #   apply_new_address:  [rarely, if this host has moved]
-#    2466   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
+#    2475   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
 #   repoint_instances:  [rarely, if this host or the recovery host has moved]
-#    1097   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    2494   docker stop <container>  (of that instance, if it is running)
+#    1109   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
+#    2503   docker stop <container>  (of that instance, if it is running)
 #   start_member:
-#    2672   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
+#    2681   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
-#    2148   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2099   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2157   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2108   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
-#    1418   etcdctl put plan-recovery/repairs/<instance> ...
+#    1427   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
-#    1581   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1583   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1586   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1588   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2278   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2304   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1961   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1963   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1905   etcdctl user grant-role instance-<instance> ...
-#    1907   etcdctl del plan-recovery/quarantine/<instance>
-#    2055   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2057   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1764   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1618   etcdctl del plan-recovery/holds/<node>
-#    1845   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1847   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2291   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1845   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1847   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1605 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    1590   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1592   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1595   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1597   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2287   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2313   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1969   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1971   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1913   etcdctl user grant-role instance-<instance> ...
+#    1915   etcdctl del plan-recovery/quarantine/<instance>
+#    2063   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2065   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1773   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1627   etcdctl del plan-recovery/holds/<node>
+#    1853   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1855   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2300   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1853   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1855   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1614 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -286,6 +286,18 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
 # Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
@@ -299,7 +311,7 @@ probe_api() {
 }
 
 # Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_get /v1/hosts | jq -nce 'input.hosts | arrays' 2>/dev/null; }
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
 
 # Sets HOST_ENTRIES, for is_registered and get_host_field.
 load_host_entries() {
@@ -1333,10 +1345,7 @@ require_base_tools() {
 }
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
-get_databases() {
-  api_get /v1/databases \
-    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
-}
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
@@ -1363,7 +1372,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
+  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
@@ -1643,7 +1652,7 @@ get_held_node() {
 
 # Readmits this host's instances, and releases every hold that can be released now. Explains the others.
 release_promotion_holds() {
-  local scopes scope verdict deadline
+  local scopes scope verdict outcome deadline
   HELD_NODES=()
   # Rarely: a rollback has stopped instances
   resume_stopped_instances
@@ -1656,8 +1665,9 @@ release_promotion_holds() {
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
       verdict=$(assess_hold "${scope}")
-      if jq -e '.outcome == "starting"' <<<"${verdict}" >/dev/null && is_before "${deadline}"; then continue; fi
-      settle_hold "${scope}" "${verdict}"
+      outcome=$(jq -r .outcome <<<"${verdict}")
+      if [[ "${outcome}" == 'starting' ]] && is_before "${deadline}"; then continue; fi
+      settle_hold "${scope}" "${outcome}" "${verdict}"
       scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
     done
     if [[ -n "${scopes}" ]]; then sleep 0.3; fi
@@ -1673,8 +1683,8 @@ release_promotion_holds() {
 assess_hold() {
   local scope="$1"
   local node verdict
-  node=$(get_held_node "${scope}")
-  if [[ -z "${node}" ]] || jq -e '.instances == []' <<<"${node}" >/dev/null; then
+  node=$(get_held_node "${scope}" | jq -c 'select(.instances != [])')
+  if [[ -z "${node}" ]]; then
     echo '{"outcome":"released"}'
     return
   fi
@@ -1685,19 +1695,19 @@ assess_hold() {
 # Prints each instance of a node with its state, which is null unless it has answered and has applied all its WAL.
 survey_instances() {
   local node="$1"
-  local database instance id state directory is_expected
-  database=$(jq -r .database <<<"${node}")
-  jq -c '.instances[]' <<<"${node}" | while read -r instance; do
-    id=$(jq -r .id <<<"${instance}") state='null' is_expected='false'
-    if jq -e .is_registered <<<"${instance}" >/dev/null; then
-      state=$(get_instance_state "${database}" "${id}" postgres) is_expected='true'
-    elif jq -e --arg host "${HOST}" '.host == $host' <<<"${instance}" >/dev/null; then
-      directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
-      if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
-    fi
-    jq -c --argjson state "${state}" --argjson is_expected "${is_expected}" \
-      '. + {$is_expected, state: (if $state.is_replaying then null else $state end)}' <<<"${instance}"
-  done
+  local database id host is_registered state directory is_expected
+  jq -r '"\(.database) " + (.instances[] | "\(.id) \(.host) \(.is_registered)")' <<<"${node}" \
+    | while read -r database id host is_registered; do
+      state='null' is_expected="${is_registered}"
+      if [[ "${is_registered}" == 'true' ]]; then
+        state=$(get_instance_state "${database}" "${id}" postgres)
+      elif [[ "${host}" == "${HOST}" ]]; then
+        directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
+        if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
+      fi
+      printf '{"is_expected": %s, "state": %s}\n' "${is_expected}" "${state}"
+    done \
+    | jq -nc --argjson node "${node}" '$node.instances[] | . + input | if .state.is_replaying then .state = null else . end'
 }
 
 # Reads the surveyed instances, and adds them to the node: `answered`, most advanced first, and `silent`. If it has to
@@ -1745,18 +1755,17 @@ choose_winner() {
 list_instances_ahead_of() {
   local node="$1" candidate="$2"
   local database id commits answer
-  database=$(jq -r .database <<<"${node}")
-  jq -r --arg id "${candidate}" '.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)"' <<<"${node}" \
-    | while read -r id commits; do
+  jq -r --arg id "${candidate}" \
+    '"\(.database) " + (.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)")' <<<"${node}" \
+    | while read -r database id commits; do
       answer=$(probe_commits "${database}" "${candidate}" "${commits}")
       if [[ "${answer}" != 'true' ]]; then echo "${id}"; fi
     done
 }
 
 settle_hold() {
-  local scope="$1" verdict="$2"
-  local outcome name leader
-  outcome=$(jq -r .outcome <<<"${verdict}")
+  local scope="$1" outcome="$2" verdict="$3"
+  local name leader
   if [[ "${outcome}" == 'released' ]]; then
     name=$(get_hold_name)
     leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
@@ -1767,15 +1776,15 @@ settle_hold() {
     return
   fi
   report_hold "${verdict}"
-  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${verdict}"; else HELD_NODES+=("${scope}"); fi
+  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${scope}" "${verdict}"; else HELD_NODES+=("${scope}"); fi
 }
 
 # Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
 promote_winner() {
-  local verdict="$1"
-  local scope winner record instances instance host elsewhere=''
-  scope=$(jq -r .scope <<<"${verdict}")
-  winner=$(jq -r .winner.id <<<"${verdict}")
+  local scope="$1" verdict="$2"
+  local fields winner record instances instance host elsewhere=''
+  fields=$(jq -r '.winner | "\(.id) \(.state | {timeline, position, history})"' <<<"${verdict}")
+  read -r winner record <<<"${fields}"
   instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
   for instance in ${instances}; do
     host=$(jq -r .host <<<"${instance}")
@@ -1792,7 +1801,6 @@ promote_winner() {
     HELD_NODES+=("${scope}")
     return
   fi
-  record=$(jq -c '.winner.state | {timeline, position, history}' <<<"${verdict}")
   instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
   hand_over_leader_key "${scope}" "${winner}"
@@ -2078,9 +2086,10 @@ restore_database_services() {
   if [[ -z "${databases}" ]]; then return 0; fi
   node_ids=$(docker_retry node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
-  nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
-    input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
-    ' 2>/dev/null) || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
+  # shellcheck disable=SC2016  # jq variables
+  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
+    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ') || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
   for database in ${databases}; do
     restore_database "${database}" "${nodes}"
   done

@@ -22,18 +22,18 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1875   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1877   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1888   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1890   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   restart_hosts:
-#    2170   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
+#    2184   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
 #   close_recovery:
-#    2221   docker node update --label-rm plan.recovery <node>
-#    1968   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
-#    1919   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
+#    2235   docker node update --label-rm plan.recovery <node>
+#    1982   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
+#    1933   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
 #   verify_databases:
-#    1875   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1877   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1709   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    1888   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1890   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1718   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -214,6 +214,18 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
 # Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
@@ -227,7 +239,7 @@ probe_api() {
 }
 
 # Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_get /v1/hosts | jq -nce 'input.hosts | arrays' 2>/dev/null; }
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
 
 # Sets HOST_ENTRIES, for is_registered and get_host_field.
 load_host_entries() {
@@ -1123,16 +1135,13 @@ require_base_tools() {
 }
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
-get_databases() {
-  api_get /v1/databases \
-    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
-}
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
 get_database() {
   local database="$1"
-  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)' 2>/dev/null
+  api_query "/v1/databases/${database}" -c 'select(.spec)'
 }
 
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
@@ -1158,7 +1167,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
+  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
@@ -1733,6 +1742,10 @@ verify_databases() {
   require_healthy_databases
 }
 
+wait_for_job_slot() {
+  while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
+}
+
 # Prints the current row of a database. Fails if the API or etcd could not be read.
 get_database_row() {
   local database="$1"
@@ -1760,12 +1773,12 @@ get_database_row() {
     | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
 }
 
-# Writes the current row of each database to a file, four at a time. The file is empty if the row could not be read.
+# Writes the current row of each database to a file, several at a time. The file is empty if the row could not be read.
 sample_databases() (
   local ids="$1"
   local database row
   for database in ${ids}; do
-    while (($(jobs -pr | wc -l) >= 4)); do wait -n || true; done
+    wait_for_job_slot
     {
       row=$(get_database_row "${database}" 2>/dev/null) || row=''
       echo "${row}" >"${SCRATCH}/row-${database}"
@@ -1898,9 +1911,10 @@ restore_database_services() {
   if [[ -z "${databases}" ]]; then return 0; fi
   node_ids=$(docker_retry node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
-  nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
-    input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
-    ' 2>/dev/null) || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
+  # shellcheck disable=SC2016  # jq variables
+  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
+    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ') || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
   for database in ${databases}; do
     restore_database "${database}" "${nodes}"
   done

@@ -19,6 +19,7 @@ const readOnlyUses = [
   /^pg_waldump /u,
   /^etcdutl snapshot status\b/u,
   /^systemctl (show|cat|is-\w+)\b/u,
+  /^ss --no-header --listening /u,
   /^ip -o (route get|address$)/u,
   /^(curl|(api|http|etcd_http)_request) ((?!.* (-X|--request|--data\S*|-d|-T) )|.* -X GET )/u,
   /^(sed|find)(?!.* (-i|-delete|-exec (?!sha256sum))\b)/u,

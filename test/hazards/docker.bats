@@ -77,6 +77,23 @@ done
   refused 78 /var/lib/docker/swarm "${prepare}"
 }
 
+@test "phase 4 asks for a restart of a Docker whose overlay networking has not survived the revival" {
+  world_before "${start}"
+  fault 'ss *:7946' answer ''
+  fails 75 "Docker's overlay networking is down" "${start}"
+  assert_fix 'systemctl restart docker'
+  clear_faults
+  reboot_host host-1
+  recovered host-1 'Log in to host-2'
+}
+
+@test "phase 4 warns and continues if it cannot tell whether overlay networking is up" {
+  world_before "${start}"
+  fault 'ss *:7946' fail '1 Cannot open netlink socket'
+  applied "${start}"
+  assert_output --partial "WARNING: could not check Docker's overlay networking"
+}
+
 @test "phase 2 refuses if the service has been scaled up again" {
   world_before "${restore}"
   set_state service/control-plane_host-1/scale 1

@@ -2276,11 +2276,10 @@ probe_service_existence() {
 }
 
 require_swarm_manager() {
-  local node_state is_manager error
+  local fields node_state is_manager error
   local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
-  node_state=$(get_docker_info .Swarm.LocalNodeState)
-  is_manager=$(get_docker_info .Swarm.ControlAvailable)
-  error=$(get_docker_info .Swarm.Error)
+  fields=$(get_docker_info '.Swarm | "\(.LocalNodeState) \(.ControlAvailable) \(.Error // "")"')
+  read -r node_state is_manager error <<<"${fields}"
   case "${node_state}:${is_manager}" in
     active:true | pending:true) ;;
     locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;

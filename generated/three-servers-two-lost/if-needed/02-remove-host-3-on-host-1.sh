@@ -34,38 +34,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    2152   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2154   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2166   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2168   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   announce:  [rarely, if the cluster has kept its quorum]
-#     440   etcdctl put plan-recovery ...
+#     452   etcdctl put plan-recovery ...
 #   drop_membership:  [rarely, if --reattach is given]
-#    2299   docker service update --replicas 0 ... control-plane_host-3
-#    1876 ! etcdctl member remove <the member of host-3>
+#    2313   docker service update --replicas 0 ... control-plane_host-3
+#    1885 ! etcdctl member remove <the member of host-3>
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    1938   etcdctl put plan-recovery/restore/$database
-#    1169   etcdctl put plan-recovery/removed/$database
-#    1822 ! etcdctl user delete instance-<instance>
-#    2109 ! docker service rm <service>  (each one of $database)
-#    1407 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
-#    1387 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#    1947   etcdctl put plan-recovery/restore/$database
+#    1178   etcdctl put plan-recovery/removed/$database
+#    1831 ! etcdctl user delete instance-<instance>
+#    2123 ! docker service rm <service>  (each one of $database)
+#    1416 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
+#    1396 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   remove_database_hosts:
-#    2152   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2154   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1801 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
-#    2083 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2092   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    1169   etcdctl put plan-recovery/removed/$database
+#    2166   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2168   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1810 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
+#    2097 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2106   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    1178   etcdctl put plan-recovery/removed/$database
 #   revoke_removed_logins:
-#    1822 ! etcdctl user delete instance-<instance>
+#    1831 ! etcdctl user delete instance-<instance>
 #   retire_service:
-#    2299   docker service update --replicas 0 ... control-plane_host-3
+#    2313   docker service update --replicas 0 ... control-plane_host-3
 #   remove_host_entry:
-#    1169   etcdctl put plan-recovery/removed/<database>
-#    1858   etcdctl del plan-recovery/retired/host-3
-#    1860 ! DELETE http://192.168.104.1:3000/v1/hosts/host-3
-#    1876 ! etcdctl member remove <the member of host-3>
+#    1178   etcdctl put plan-recovery/removed/<database>
+#    1867   etcdctl del plan-recovery/retired/host-3
+#    1869 ! DELETE http://192.168.104.1:3000/v1/hosts/host-3
+#    1885 ! etcdctl member remove <the member of host-3>
 #   record_retirement:  [rarely, if --retire is given]
-#    1892   etcdctl put plan-recovery/retired/host-3
+#    1901   etcdctl put plan-recovery/retired/host-3
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -213,6 +213,18 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
 # Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
@@ -226,7 +238,7 @@ probe_api() {
 }
 
 # Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_get /v1/hosts | jq -nce 'input.hosts | arrays' 2>/dev/null; }
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
 
 # Sets HOST_ENTRIES, for is_registered and get_host_field.
 load_host_entries() {
@@ -1106,16 +1118,13 @@ is_responding() {
 } >/dev/null 2>&1
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
-get_databases() {
-  api_get /v1/databases \
-    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
-}
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
 get_database() {
   local database="$1"
-  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)' 2>/dev/null
+  api_query "/v1/databases/${database}" -c 'select(.spec)'
 }
 
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
@@ -1141,7 +1150,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
+  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
 # Prints what earlier scripts recorded about a database, or an empty record:
@@ -1615,10 +1624,9 @@ exit_if_removed() {
 # Prints up, down, absent or unknown.
 probe_host_entry() {
   local host="$1"
-  api_get /v1/hosts | jq -nr --arg host "${host}" '
-    input.hosts | map(select(.id == $host).status.state)
-    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' 2>/dev/null \
-    || echo unknown
+  # shellcheck disable=SC2016  # jq variables
+  api_query /v1/hosts -r --arg host "${host}" '.hosts | map(select(.id == $host).status.state)
+    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' || echo unknown
 }
 
 # Prints those of the named hosts that the cluster lists as down. A named host that is up stays.
@@ -1702,17 +1710,18 @@ is_awaiting_promotion() {
 # An update fails while a node has no primary. A failed database may never get one, so its update is attempted regardless.
 wait_for_primaries() {
   local database="$1"
-  local directory state
+  local directory state primaries hosts
   directory=$(get_database_directory "${database}")
   state=$(jq -r .state "${directory}/database.json")
   if ! is_one_of "${state}" available degraded || is_released "${database}"; then return 0; fi
-  state=$(probe_primaries "${database}" "${directory}/removal.json")
-  if [[ "${state}" == 'ready' ]]; then return 0; fi
-  require_no_hold "${database}" "${directory}/removal.json"
+  primaries=$(probe_primaries "${database}" "${directory}/removal.json")
+  if [[ "${primaries}" == 'ready' ]]; then return 0; fi
+  require_no_hold "${database}" "${directory}/removal.json" # waiting would not end it
   if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
     probe_primaries "${database}" "${directory}/removal.json"; then
+    hosts=$(<"${directory}/removed-hosts")
     die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
-      "if a primary still runs on $(<"${directory}/removed-hosts"), stop that instance, so that its replica takes over. Then run this script again"
+      "if a primary still runs on ${hosts}, power that host off, so that its replica takes over. Then run this script again"
   fi
 }
 
@@ -1720,7 +1729,7 @@ wait_for_primaries() {
 require_removable_host() {
   local lost_hosts="$1"
   local version database directory
-  version=$(api_get /v1/version | jq -nr 'input.version // ""' 2>/dev/null) \
+  version=$(api_query /v1/version -r '.version // "unknown"') \
     || die 75 "could not read the Control Plane's version from ${RECOVERY_API}" 'run this script again'
   if [[ ! "${version}" =~ ^v?[1-9][0-9]*\. ]]; then return 0; fi
   load_databases
@@ -1942,14 +1951,18 @@ request_restoration() {
 # Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
 start_job() {
   local database="$2"
-  local limit="${OPTIONS[--parallel]:-4}" job_directory
+  local job_directory
   job_directory=$(get_database_directory "${database}")
-  while (($(jobs -pr | wc -l) >= limit)); do wait -n || true; done
+  wait_for_job_slot
   JOBS+=("${database}")
   (
     trap 'echo "$?" 2>/dev/null >"${job_directory}/status"' EXIT
     SCRATCH="${job_directory}" "$@"
   ) &
+}
+
+wait_for_job_slot() {
+  while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
 }
 
 # Exits if a job has failed. A refusal becomes status 75, because other databases may have changed by then.
@@ -2049,13 +2062,14 @@ get_noted_update() {
   task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}")
   if [[ -z "${task}" ]]; then return 0; fi
   if is_released "${database}"; then released=true; fi
-  api_get "/v1/databases/${database}/tasks/${task}" | jq -nc --argjson note "${note}" --arg task "${task}" \
+  # shellcheck disable=SC2016  # jq variables
+  api_query "/v1/databases/${database}/tasks/${task}" -c --argjson note "${note}" --arg task "${task}" \
     --argjson updates "${updates}" --argjson released "${released}" '
-    (input | $note.status // .status) as $status | $note + {$task, outcome: (
+    ($note.status // .status) as $status | $note + {$task, outcome: (
       if $status == "completed" then "completed"
       elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
       elif any($updates[]; .status == "completed") then "superseded"
-      else "failed" end)}' 2>/dev/null
+      else "failed" end)}'
 }
 
 # Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.

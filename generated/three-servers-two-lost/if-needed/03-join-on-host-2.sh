@@ -21,27 +21,27 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:
-#    1316   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    1390 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    1298   POST http://docker/swarm/join  (on Docker's socket)
+#    1328   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    1402 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    1310   POST http://docker/swarm/join  (on Docker's socket)
 #   pin_service_here:
-#    1439   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    1442 ! docker node demote <old node>
-#    1444 ! docker node rm --force <old node>
+#    1451   docker service update ... --constraint-add node.id==<node> control-plane_host-2
+#    1454 ! docker node demote <old node>
+#    1456 ! docker node rm --force <old node>
 #   stop_service:
-#    1572   docker service scale control-plane_host-2=0
-#    1594   docker kill <container>  (of control-plane_host-2)
+#    1584   docker service scale control-plane_host-2=0
+#    1606   docker kill <container>  (of control-plane_host-2)
 #   clear_server:
-#     459   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
-#     409   mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
+#     471   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
+#     421   mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
 #   set_old_instances_aside:  [rarely, if a removed host joins with its old disk]
-#    1107   mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...
+#    1119   mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...
 #   apply_new_address:  [rarely, if this host has moved]
-#    1371   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
+#    1383   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
 #   start_service:
-#    1600   docker service update --replicas 1 ... control-plane_host-2
+#    1612   docker service update --replicas 1 ... control-plane_host-2
 #   join_cluster:
-#     513   POST <the API of the joining host>/v1/cluster/join
+#     525   POST <the API of the joining host>/v1/cluster/join
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -199,6 +199,18 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
 # Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
@@ -212,7 +224,7 @@ probe_api() {
 }
 
 # Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_get /v1/hosts | jq -nce 'input.hosts | arrays' 2>/dev/null; }
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
 
 # Sets HOST_ENTRIES, for is_registered and get_host_field.
 load_host_entries() {

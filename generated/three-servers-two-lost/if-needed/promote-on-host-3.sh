@@ -25,29 +25,29 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1291   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1293   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1307   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1309   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   promote_held_nodes:
-#     842   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#     844   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#     847   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#     849   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    1351   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    1377   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1228   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1230   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1172   etcdctl user grant-role instance-<instance> ...
-#    1174   etcdctl del plan-recovery/quarantine/<instance>
-#    1291   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1293   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1031   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#     879   etcdctl del plan-recovery/holds/<node>
-#    1112   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1114   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    1364   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1112   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1114   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#     866 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#     859   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#     861   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#     864   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#     866   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    1367   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    1393   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1244   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1246   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1188   etcdctl user grant-role instance-<instance> ...
+#    1190   etcdctl del plan-recovery/quarantine/<instance>
+#    1307   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1309   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1048   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#     896   etcdctl del plan-recovery/holds/<node>
+#    1128   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1130   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    1380   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1128   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1130   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#     883 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -158,8 +158,25 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
 # Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_get /v1/hosts | jq -nce 'input.hosts | arrays' 2>/dev/null; }
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
 
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
@@ -904,7 +921,7 @@ get_held_node() {
 
 # Readmits this host's instances, and releases every hold that can be released now. Explains the others.
 release_promotion_holds() {
-  local scopes scope verdict deadline
+  local scopes scope verdict outcome deadline
   HELD_NODES=()
   # Rarely: a rollback has stopped instances
   resume_stopped_instances
@@ -917,8 +934,9 @@ release_promotion_holds() {
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
       verdict=$(assess_hold "${scope}")
-      if jq -e '.outcome == "starting"' <<<"${verdict}" >/dev/null && is_before "${deadline}"; then continue; fi
-      settle_hold "${scope}" "${verdict}"
+      outcome=$(jq -r .outcome <<<"${verdict}")
+      if [[ "${outcome}" == 'starting' ]] && is_before "${deadline}"; then continue; fi
+      settle_hold "${scope}" "${outcome}" "${verdict}"
       scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
     done
     if [[ -n "${scopes}" ]]; then sleep 0.3; fi
@@ -940,8 +958,8 @@ list_promotion_work() {
 assess_hold() {
   local scope="$1"
   local node verdict
-  node=$(get_held_node "${scope}")
-  if [[ -z "${node}" ]] || jq -e '.instances == []' <<<"${node}" >/dev/null; then
+  node=$(get_held_node "${scope}" | jq -c 'select(.instances != [])')
+  if [[ -z "${node}" ]]; then
     echo '{"outcome":"released"}'
     return
   fi
@@ -952,19 +970,19 @@ assess_hold() {
 # Prints each instance of a node with its state, which is null unless it has answered and has applied all its WAL.
 survey_instances() {
   local node="$1"
-  local database instance id state directory is_expected
-  database=$(jq -r .database <<<"${node}")
-  jq -c '.instances[]' <<<"${node}" | while read -r instance; do
-    id=$(jq -r .id <<<"${instance}") state='null' is_expected='false'
-    if jq -e .is_registered <<<"${instance}" >/dev/null; then
-      state=$(get_instance_state "${database}" "${id}" postgres) is_expected='true'
-    elif jq -e --arg host "${HOST}" '.host == $host' <<<"${instance}" >/dev/null; then
-      directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
-      if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
-    fi
-    jq -c --argjson state "${state}" --argjson is_expected "${is_expected}" \
-      '. + {$is_expected, state: (if $state.is_replaying then null else $state end)}' <<<"${instance}"
-  done
+  local database id host is_registered state directory is_expected
+  jq -r '"\(.database) " + (.instances[] | "\(.id) \(.host) \(.is_registered)")' <<<"${node}" \
+    | while read -r database id host is_registered; do
+      state='null' is_expected="${is_registered}"
+      if [[ "${is_registered}" == 'true' ]]; then
+        state=$(get_instance_state "${database}" "${id}" postgres)
+      elif [[ "${host}" == "${HOST}" ]]; then
+        directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
+        if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
+      fi
+      printf '{"is_expected": %s, "state": %s}\n' "${is_expected}" "${state}"
+    done \
+    | jq -nc --argjson node "${node}" '$node.instances[] | . + input | if .state.is_replaying then .state = null else . end'
 }
 
 # Reads the surveyed instances, and adds them to the node: `answered`, most advanced first, and `silent`. If it has to
@@ -1012,18 +1030,17 @@ choose_winner() {
 list_instances_ahead_of() {
   local node="$1" candidate="$2"
   local database id commits answer
-  database=$(jq -r .database <<<"${node}")
-  jq -r --arg id "${candidate}" '.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)"' <<<"${node}" \
-    | while read -r id commits; do
+  jq -r --arg id "${candidate}" \
+    '"\(.database) " + (.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)")' <<<"${node}" \
+    | while read -r database id commits; do
       answer=$(probe_commits "${database}" "${candidate}" "${commits}")
       if [[ "${answer}" != 'true' ]]; then echo "${id}"; fi
     done
 }
 
 settle_hold() {
-  local scope="$1" verdict="$2"
-  local outcome name leader
-  outcome=$(jq -r .outcome <<<"${verdict}")
+  local scope="$1" outcome="$2" verdict="$3"
+  local name leader
   if [[ "${outcome}" == 'released' ]]; then
     name=$(get_hold_name)
     leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
@@ -1034,15 +1051,15 @@ settle_hold() {
     return
   fi
   report_hold "${verdict}"
-  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${verdict}"; else HELD_NODES+=("${scope}"); fi
+  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${scope}" "${verdict}"; else HELD_NODES+=("${scope}"); fi
 }
 
 # Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
 promote_winner() {
-  local verdict="$1"
-  local scope winner record instances instance host elsewhere=''
-  scope=$(jq -r .scope <<<"${verdict}")
-  winner=$(jq -r .winner.id <<<"${verdict}")
+  local scope="$1" verdict="$2"
+  local fields winner record instances instance host elsewhere=''
+  fields=$(jq -r '.winner | "\(.id) \(.state | {timeline, position, history})"' <<<"${verdict}")
+  read -r winner record <<<"${fields}"
   instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
   for instance in ${instances}; do
     host=$(jq -r .host <<<"${instance}")
@@ -1059,7 +1076,6 @@ promote_winner() {
     HELD_NODES+=("${scope}")
     return
   fi
-  record=$(jq -c '.winner.state | {timeline, position, history}' <<<"${verdict}")
   instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
   hand_over_leader_key "${scope}" "${winner}"

@@ -30,25 +30,25 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   rebuild_database:
-#    2398   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2400   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    1907 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2246 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2255   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#     884   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1710 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2246 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2255   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#     884   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
-#     884   etcdctl put plan-recovery/removed/$database
-#    1737   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2246 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2255   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2083   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
+#    2412   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2414   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    1916 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2260 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2269   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#     893   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
+#    1719 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2260 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2269   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#     893   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
+#     893   etcdctl put plan-recovery/removed/$database
+#    1746   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2260 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2269   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2092   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
 #   verify_databases:
-#    2398   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2400   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2008   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2412   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2414   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2017   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -155,6 +155,18 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
 # Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
@@ -168,7 +180,7 @@ probe_api() {
 }
 
 # Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_get /v1/hosts | jq -nce 'input.hosts | arrays' 2>/dev/null; }
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
 
 # Sets HOST_ENTRIES, for is_registered and get_host_field.
 load_host_entries() {
@@ -808,16 +820,13 @@ require_base_tools() {
 }
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
-get_databases() {
-  api_get /v1/databases \
-    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
-}
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
 get_database() {
   local database="$1"
-  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)' 2>/dev/null
+  api_query "/v1/databases/${database}" -c 'select(.spec)'
 }
 
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
@@ -843,7 +852,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
+  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
@@ -1819,10 +1828,9 @@ probe_lost_host() {
 # Prints up, down, absent or unknown.
 probe_host_entry() {
   local host="$1"
-  api_get /v1/hosts | jq -nr --arg host "${host}" '
-    input.hosts | map(select(.id == $host).status.state)
-    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' 2>/dev/null \
-    || echo unknown
+  # shellcheck disable=SC2016  # jq variables
+  api_query /v1/hosts -r --arg host "${host}" '.hosts | map(select(.id == $host).status.state)
+    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' || echo unknown
 }
 
 # Prints those of the named hosts that the cluster lists as down. A named host that is up stays.
@@ -1836,17 +1844,18 @@ select_lost_hosts() {
 # An update fails while a node has no primary. A failed database may never get one, so its update is attempted regardless.
 wait_for_primaries() {
   local database="$1"
-  local directory state
+  local directory state primaries hosts
   directory=$(get_database_directory "${database}")
   state=$(jq -r .state "${directory}/database.json")
   if ! is_one_of "${state}" available degraded || is_released "${database}"; then return 0; fi
-  state=$(probe_primaries "${database}" "${directory}/removal.json")
-  if [[ "${state}" == 'ready' ]]; then return 0; fi
-  require_no_hold "${database}" "${directory}/removal.json"
+  primaries=$(probe_primaries "${database}" "${directory}/removal.json")
+  if [[ "${primaries}" == 'ready' ]]; then return 0; fi
+  require_no_hold "${database}" "${directory}/removal.json" # waiting would not end it
   if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
     probe_primaries "${database}" "${directory}/removal.json"; then
+    hosts=$(<"${directory}/removed-hosts")
     die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
-      "if a primary still runs on $(<"${directory}/removed-hosts"), stop that instance, so that its replica takes over. Then run this script again"
+      "if a primary still runs on ${hosts}, power that host off, so that its replica takes over. Then run this script again"
   fi
 }
 
@@ -2105,14 +2114,18 @@ has_nodes_to_follow() {
 # Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
 start_job() {
   local database="$2"
-  local limit="${OPTIONS[--parallel]:-4}" job_directory
+  local job_directory
   job_directory=$(get_database_directory "${database}")
-  while (($(jobs -pr | wc -l) >= limit)); do wait -n || true; done
+  wait_for_job_slot
   JOBS+=("${database}")
   (
     trap 'echo "$?" 2>/dev/null >"${job_directory}/status"' EXIT
     SCRATCH="${job_directory}" "$@"
   ) &
+}
+
+wait_for_job_slot() {
+  while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
 }
 
 # Exits if a job has failed. A refusal becomes status 75, because other databases may have changed by then.
@@ -2212,13 +2225,14 @@ get_noted_update() {
   task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}")
   if [[ -z "${task}" ]]; then return 0; fi
   if is_released "${database}"; then released=true; fi
-  api_get "/v1/databases/${database}/tasks/${task}" | jq -nc --argjson note "${note}" --arg task "${task}" \
+  # shellcheck disable=SC2016  # jq variables
+  api_query "/v1/databases/${database}/tasks/${task}" -c --argjson note "${note}" --arg task "${task}" \
     --argjson updates "${updates}" --argjson released "${released}" '
-    (input | $note.status // .status) as $status | $note + {$task, outcome: (
+    ($note.status // .status) as $status | $note + {$task, outcome: (
       if $status == "completed" then "completed"
       elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
       elif any($updates[]; .status == "completed") then "superseded"
-      else "failed" end)}' 2>/dev/null
+      else "failed" end)}'
 }
 
 # Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.
@@ -2283,12 +2297,12 @@ get_database_row() {
     | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
 }
 
-# Writes the current row of each database to a file, four at a time. The file is empty if the row could not be read.
+# Writes the current row of each database to a file, several at a time. The file is empty if the row could not be read.
 sample_databases() (
   local ids="$1"
   local database row
   for database in ${ids}; do
-    while (($(jobs -pr | wc -l) >= 4)); do wait -n || true; done
+    wait_for_job_slot
     {
       row=$(get_database_row "${database}" 2>/dev/null) || row=''
       echo "${row}" >"${SCRATCH}/row-${database}"

@@ -1,16 +1,13 @@
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
-get_databases() {
-  api_get /v1/databases \
-    | jq -nce 'input | objects | select(has("databases") or . == {}) | .databases // []' 2>/dev/null
-}
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
 get_database() {
   local database="$1"
-  api_get "/v1/databases/${database}" | jq -nce 'input | select(.spec)' 2>/dev/null
+  api_query "/v1/databases/${database}" -c 'select(.spec)'
 }
 
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
@@ -36,7 +33,7 @@ list_lost_instances() {
 # Prints a database's tasks as a JSON array, oldest first, or fails.
 get_database_tasks() {
   local database="$1"
-  api_get "/v1/databases/${database}/tasks" | jq -nc 'input.tasks // [] | sort_by(.task_id)' 2>/dev/null
+  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
 # Prints the instances that an operator stopped through the API. A crashed instance has the same state, so

@@ -2,7 +2,7 @@
 
 # Readmits this host's instances, and releases every hold that can be released now. Explains the others.
 release_promotion_holds() {
-  local scopes scope verdict deadline
+  local scopes scope verdict outcome deadline
   HELD_NODES=()
   # Rarely: a rollback has stopped instances
   resume_stopped_instances
@@ -15,8 +15,9 @@ release_promotion_holds() {
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
       verdict=$(assess_hold "${scope}")
-      if jq -e '.outcome == "starting"' <<<"${verdict}" >/dev/null && is_before "${deadline}"; then continue; fi
-      settle_hold "${scope}" "${verdict}"
+      outcome=$(jq -r .outcome <<<"${verdict}")
+      if [[ "${outcome}" == 'starting' ]] && is_before "${deadline}"; then continue; fi
+      settle_hold "${scope}" "${outcome}" "${verdict}"
       scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
     done
     if [[ -n "${scopes}" ]]; then sleep 0.3; fi
@@ -38,8 +39,8 @@ list_promotion_work() {
 assess_hold() {
   local scope="$1"
   local node verdict
-  node=$(get_held_node "${scope}")
-  if [[ -z "${node}" ]] || jq -e '.instances == []' <<<"${node}" >/dev/null; then
+  node=$(get_held_node "${scope}" | jq -c 'select(.instances != [])')
+  if [[ -z "${node}" ]]; then
     echo '{"outcome":"released"}'
     return
   fi
@@ -50,19 +51,19 @@ assess_hold() {
 # Prints each instance of a node with its state, which is null unless it has answered and has applied all its WAL.
 survey_instances() {
   local node="$1"
-  local database instance id state directory is_expected
-  database=$(jq -r .database <<<"${node}")
-  jq -c '.instances[]' <<<"${node}" | while read -r instance; do
-    id=$(jq -r .id <<<"${instance}") state='null' is_expected='false'
-    if jq -e .is_registered <<<"${instance}" >/dev/null; then
-      state=$(get_instance_state "${database}" "${id}" postgres) is_expected='true'
-    elif jq -e --arg host "${HOST}" '.host == $host' <<<"${instance}" >/dev/null; then
-      directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
-      if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
-    fi
-    jq -c --argjson state "${state}" --argjson is_expected "${is_expected}" \
-      '. + {$is_expected, state: (if $state.is_replaying then null else $state end)}' <<<"${instance}"
-  done
+  local database id host is_registered state directory is_expected
+  jq -r '"\(.database) " + (.instances[] | "\(.id) \(.host) \(.is_registered)")' <<<"${node}" \
+    | while read -r database id host is_registered; do
+      state='null' is_expected="${is_registered}"
+      if [[ "${is_registered}" == 'true' ]]; then
+        state=$(get_instance_state "${database}" "${id}" postgres)
+      elif [[ "${host}" == "${HOST}" ]]; then
+        directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
+        if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
+      fi
+      printf '{"is_expected": %s, "state": %s}\n' "${is_expected}" "${state}"
+    done \
+    | jq -nc --argjson node "${node}" '$node.instances[] | . + input | if .state.is_replaying then .state = null else . end'
 }
 
 # Reads the surveyed instances, and adds them to the node: `answered`, most advanced first, and `silent`. If it has to
@@ -110,18 +111,17 @@ choose_winner() {
 list_instances_ahead_of() {
   local node="$1" candidate="$2"
   local database id commits answer
-  database=$(jq -r .database <<<"${node}")
-  jq -r --arg id "${candidate}" '.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)"' <<<"${node}" \
-    | while read -r id commits; do
+  jq -r --arg id "${candidate}" \
+    '"\(.database) " + (.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)")' <<<"${node}" \
+    | while read -r database id commits; do
       answer=$(probe_commits "${database}" "${candidate}" "${commits}")
       if [[ "${answer}" != 'true' ]]; then echo "${id}"; fi
     done
 }
 
 settle_hold() {
-  local scope="$1" verdict="$2"
-  local outcome name leader
-  outcome=$(jq -r .outcome <<<"${verdict}")
+  local scope="$1" outcome="$2" verdict="$3"
+  local name leader
   if [[ "${outcome}" == 'released' ]]; then
     name=$(get_hold_name)
     leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
@@ -132,15 +132,15 @@ settle_hold() {
     return
   fi
   report_hold "${verdict}"
-  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${verdict}"; else HELD_NODES+=("${scope}"); fi
+  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${scope}" "${verdict}"; else HELD_NODES+=("${scope}"); fi
 }
 
 # Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
 promote_winner() {
-  local verdict="$1"
-  local scope winner record instances instance host elsewhere=''
-  scope=$(jq -r .scope <<<"${verdict}")
-  winner=$(jq -r .winner.id <<<"${verdict}")
+  local scope="$1" verdict="$2"
+  local fields winner record instances instance host elsewhere=''
+  fields=$(jq -r '.winner | "\(.id) \(.state | {timeline, position, history})"' <<<"${verdict}")
+  read -r winner record <<<"${fields}"
   instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
   for instance in ${instances}; do
     host=$(jq -r .host <<<"${instance}")
@@ -157,7 +157,6 @@ promote_winner() {
     HELD_NODES+=("${scope}")
     return
   fi
-  record=$(jq -c '.winner.state | {timeline, position, history}' <<<"${verdict}")
   instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
   hand_over_leader_key "${scope}" "${winner}"

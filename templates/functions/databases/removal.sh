@@ -67,10 +67,9 @@ exit_if_removed() {
 # Prints up, down, absent or unknown.
 probe_host_entry() {
   local host="$1"
-  api_get /v1/hosts | jq -nr --arg host "${host}" '
-    input.hosts | map(select(.id == $host).status.state)
-    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' 2>/dev/null \
-    || echo unknown
+  # shellcheck disable=SC2016  # jq variables
+  api_query /v1/hosts -r --arg host "${host}" '.hosts | map(select(.id == $host).status.state)
+    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' || echo unknown
 }
 
 # Prints those of the named hosts that the cluster lists as down. A named host that is up stays.
@@ -154,17 +153,18 @@ is_awaiting_promotion() {
 # An update fails while a node has no primary. A failed database may never get one, so its update is attempted regardless.
 wait_for_primaries() {
   local database="$1"
-  local directory state
+  local directory state primaries hosts
   directory=$(get_database_directory "${database}")
   state=$(jq -r .state "${directory}/database.json")
   if ! is_one_of "${state}" available degraded || is_released "${database}"; then return 0; fi
-  state=$(probe_primaries "${database}" "${directory}/removal.json")
-  if [[ "${state}" == 'ready' ]]; then return 0; fi
-  require_no_hold "${database}" "${directory}/removal.json"
+  primaries=$(probe_primaries "${database}" "${directory}/removal.json")
+  if [[ "${primaries}" == 'ready' ]]; then return 0; fi
+  require_no_hold "${database}" "${directory}/removal.json" # waiting would not end it
   if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
     probe_primaries "${database}" "${directory}/removal.json"; then
+    hosts=$(<"${directory}/removed-hosts")
     die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
-      "if a primary still runs on $(<"${directory}/removed-hosts"), stop that instance, so that its replica takes over. Then run this script again"
+      "if a primary still runs on ${hosts}, power that host off, so that its replica takes over. Then run this script again"
   fi
 }
 
@@ -172,7 +172,7 @@ wait_for_primaries() {
 require_removable_host() {
   local lost_hosts="$1"
   local version database directory
-  version=$(api_get /v1/version | jq -nr 'input.version // ""' 2>/dev/null) \
+  version=$(api_query /v1/version -r '.version // "unknown"') \
     || die 75 "could not read the Control Plane's version from ${RECOVERY_API}" 'run this script again'
   if [[ ! "${version}" =~ ^v?[1-9][0-9]*\. ]]; then return 0; fi
   load_databases

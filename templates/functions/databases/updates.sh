@@ -3,14 +3,18 @@
 # Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
 start_job() {
   local database="$2"
-  local limit="${OPTIONS[--parallel]:-4}" job_directory
+  local job_directory
   job_directory=$(get_database_directory "${database}")
-  while (($(jobs -pr | wc -l) >= limit)); do wait -n || true; done
+  wait_for_job_slot
   JOBS+=("${database}")
   (
     trap 'echo "$?" 2>/dev/null >"${job_directory}/status"' EXIT
     SCRATCH="${job_directory}" "$@"
   ) &
+}
+
+wait_for_job_slot() {
+  while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
 }
 
 # Exits if a job has failed. A refusal becomes status 75, because other databases may have changed by then.
@@ -110,13 +114,14 @@ get_noted_update() {
   task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}")
   if [[ -z "${task}" ]]; then return 0; fi
   if is_released "${database}"; then released=true; fi
-  api_get "/v1/databases/${database}/tasks/${task}" | jq -nc --argjson note "${note}" --arg task "${task}" \
+  # shellcheck disable=SC2016  # jq variables
+  api_query "/v1/databases/${database}/tasks/${task}" -c --argjson note "${note}" --arg task "${task}" \
     --argjson updates "${updates}" --argjson released "${released}" '
-    (input | $note.status // .status) as $status | $note + {$task, outcome: (
+    ($note.status // .status) as $status | $note + {$task, outcome: (
       if $status == "completed" then "completed"
       elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
       elif any($updates[]; .status == "completed") then "superseded"
-      else "failed" end)}' 2>/dev/null
+      else "failed" end)}'
 }
 
 # Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.

@@ -36,12 +36,12 @@ get_database_row() {
     | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
 }
 
-# Writes the current row of each database to a file, four at a time. The file is empty if the row could not be read.
+# Writes the current row of each database to a file, several at a time. The file is empty if the row could not be read.
 sample_databases() (
   local ids="$1"
   local database row
   for database in ${ids}; do
-    while (($(jobs -pr | wc -l) >= 4)); do wait -n || true; done
+    wait_for_job_slot
     {
       row=$(get_database_row "${database}" 2>/dev/null) || row=''
       echo "${row}" >"${SCRATCH}/row-${database}"

@@ -9,9 +9,10 @@ restore_database_services() {
   if [[ -z "${databases}" ]]; then return 0; fi
   node_ids=$(docker_retry node ls --quiet)
   # A host that has not returned yet still reports its node id in the old Swarm.
-  nodes=$(api_get /v1/hosts | jq -nc --arg ids "${node_ids}" '
-    input.hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
-    ' 2>/dev/null) || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
+  # shellcheck disable=SC2016  # jq variables
+  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
+    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ') || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
   for database in ${databases}; do
     restore_database "${database}" "${nodes}"
   done

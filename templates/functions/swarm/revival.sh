@@ -24,11 +24,10 @@ assess_swarm() {
 }
 
 require_swarm_manager() {
-  local node_state is_manager error
+  local fields node_state is_manager error
   local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
-  node_state=$(get_docker_info .Swarm.LocalNodeState)
-  is_manager=$(get_docker_info .Swarm.ControlAvailable)
-  error=$(get_docker_info .Swarm.Error)
+  fields=$(get_docker_info '.Swarm | "\(.LocalNodeState) \(.ControlAvailable) \(.Error // "")"')
+  read -r node_state is_manager error <<<"${fields}"
   case "${node_state}:${is_manager}" in
     active:true | pending:true) ;;
     locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
@@ -158,6 +157,28 @@ close_manager_connections() {
     "${docker_root}/swarm/docker-state.json")
   # Change: ss --kill --tcp state established ... (connections to the Swarm's manager port)
   run ss --kill --tcp state established "sport = :${port}" || true
+}
+
+# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
+# host's network and works, but the databases on this host are cut off from all others.
+require_overlay_networking() {
+  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unknown' probe_overlay_networking; then
+    die 75 "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  elif [[ "${LAST_STATE}" == 'unknown' ]]; then
+    warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
+  fi
+}
+
+probe_overlay_networking() {
+  local sockets
+  if ! sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>/dev/null); then
+    echo unknown
+  elif [[ -n "${sockets}" ]]; then
+    echo up
+  else
+    echo down
+  fi
 }
 
 # After a revival, Docker gives each container 10 s to stop. Without etcd, Patroni uses them all, and Postgres is

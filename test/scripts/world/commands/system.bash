@@ -18,7 +18,7 @@ respond() {
     df | dpkg-query) "fake_${COMMAND//-/_}" "$@" ;;
     rsync) fake_rsync "${@: -2}" ;;
     rclone) if [[ "$1" == copy ]]; then fake_rsync "${@: -2}"; else printf '{"Features":{"IsLocal":false}}\n'; fi ;;
-    ss) ;;
+    ss) if [[ "$*" == *':7946' ]]; then echo 'LISTEN 0 4096 *:7946 *:*'; fi ;;
     flock) exec flock --timeout 0.3 "${@:3}" ;;
     hostname) printf '%s\n' "${WORLD_HOST}" ;;
     touch) if [[ " $*" =~ \ (-r|--reference) ]]; then exec touch "$@"; else exec touch -d "@${CLOCK}" "$@"; fi ;;
