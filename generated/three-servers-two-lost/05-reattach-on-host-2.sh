@@ -21,25 +21,25 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#    2423   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    2494 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    2405   POST http://docker/swarm/join  (on Docker's socket)
+#    2429   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    2500 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    2411   POST http://docker/swarm/join  (on Docker's socket)
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
-#    2532   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    2535 ! docker node demote <old node>
-#    2537 ! docker node rm --force <old node>
+#    2538   docker service update ... --constraint-add node.id==<node> control-plane_host-2
+#    2541 ! docker node demote <old node>
+#    2543 ! docker node rm --force <old node>
 #   leave_old_cluster:
-#    2667   docker kill <container>  (of control-plane_host-2)
+#    2673   docker kill <container>  (of control-plane_host-2)
 #     532   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
 #     260   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
 #     599   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
 #   apply_new_address:  [rarely, if this host has moved]
-#    2475   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
+#    2481   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
 #   repoint_instances:  [rarely, if this host or the recovery host has moved]
 #    1109   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    2503   docker stop <container>  (of that instance, if it is running)
+#    2509   docker stop <container>  (of that instance, if it is running)
 #   start_member:
-#    2681   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
+#    2687   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
 #    2157   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
 #    2108   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
@@ -2334,8 +2334,8 @@ assess_swarm_membership() {
   esac
 }
 
-# Compares node IDs rather than addresses, because the Swarm may use another network than etcd. Only the certificates
-# can prove that it is another Swarm: while Docker reconnects, its list of managers is incomplete.
+# Compares node IDs rather than addresses, because the Swarm may use another network than etcd. While Docker
+# reconnects, its list of managers is incomplete, so a missing recovery host does not prove that it is another Swarm.
 probe_swarm_membership() {
   local node_state manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
@@ -2348,11 +2348,17 @@ probe_swarm_membership() {
     echo foreign
   elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
     get_docker_info '"member \(.Swarm.NodeID)"'
-  elif has_foreign_swarm_certificate; then
+  elif is_only_manager || has_foreign_swarm_certificate; then
     echo foreign
   else
     echo "${node_state:-unknown}"
   fi
+}
+
+# A second revival, made here, forks the Swarm and keeps its certificates. Docker counts managers only under a leader.
+is_only_manager() {
+  jq -e '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
+    <<<"${DOCKER_INFO}" >/dev/null
 }
 
 has_foreign_swarm_certificate() {

@@ -29,6 +29,19 @@ load ../scripts/case
   refused_with 78 'host-1 has a leader' "${second}" --fenced host-3
 }
 
+@test "a host that has revived the same Swarm for itself has to join that of the recovery host" {
+  local node info
+  world_before "${reattach}"
+  node=$(get_state host/host-2/node)
+  info=$(jq -nc --arg node "${node}" '{DockerRootDir: "/var/lib/docker", Swarm: {NodeID: $node, NodeAddr: "192.168.104.2",
+    LocalNodeState: "active", ControlAvailable: true, RemoteManagers: [{NodeID: $node}]}}')
+  fault 'docker info*' answer "${info}"
+  refused_with 75 'Docker has not reconnected' "${reattach}"
+  clear_faults
+  fault 'docker info*' answer "$(jq -c '.Swarm.Managers = 1' <<<"${info}")"
+  refused_with 64 "the Swarm's join token is required" "${reattach}"
+}
+
 @test "another plan's directory is an obstacle only once it has set data aside" {
   local folder
   build_world "${three}"

@@ -21,25 +21,25 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:
-#    1328   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    1402 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    1310   POST http://docker/swarm/join  (on Docker's socket)
+#    1334   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    1408 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    1316   POST http://docker/swarm/join  (on Docker's socket)
 #   pin_service_here:
-#    1451   docker service update ... --constraint-add node.id==<node> control-plane_host-3
-#    1454 ! docker node demote <old node>
-#    1456 ! docker node rm --force <old node>
+#    1457   docker service update ... --constraint-add node.id==<node> control-plane_host-3
+#    1460 ! docker node demote <old node>
+#    1462 ! docker node rm --force <old node>
 #   stop_service:
-#    1584   docker service scale control-plane_host-3=0
-#    1606   docker kill <container>  (of control-plane_host-3)
+#    1590   docker service scale control-plane_host-3=0
+#    1612   docker kill <container>  (of control-plane_host-3)
 #   clear_server:
 #     471   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
 #     421   mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
 #   set_old_instances_aside:  [rarely, if a removed host joins with its old disk]
 #    1119   mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...
 #   apply_new_address:  [rarely, if this host has moved]
-#    1383   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-3
+#    1389   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-3
 #   start_service:
-#    1612   docker service update --replicas 1 ... control-plane_host-3
+#    1618   docker service update --replicas 1 ... control-plane_host-3
 #   join_cluster:
 #     525   POST <the API of the joining host>/v1/cluster/join
 
@@ -1239,8 +1239,8 @@ assess_swarm_membership() {
   esac
 }
 
-# Compares node IDs rather than addresses, because the Swarm may use another network than etcd. Only the certificates
-# can prove that it is another Swarm: while Docker reconnects, its list of managers is incomplete.
+# Compares node IDs rather than addresses, because the Swarm may use another network than etcd. While Docker
+# reconnects, its list of managers is incomplete, so a missing recovery host does not prove that it is another Swarm.
 probe_swarm_membership() {
   local node_state manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
@@ -1253,11 +1253,17 @@ probe_swarm_membership() {
     echo foreign
   elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
     get_docker_info '"member \(.Swarm.NodeID)"'
-  elif has_foreign_swarm_certificate; then
+  elif is_only_manager || has_foreign_swarm_certificate; then
     echo foreign
   else
     echo "${node_state:-unknown}"
   fi
+}
+
+# A second revival, made here, forks the Swarm and keeps its certificates. Docker counts managers only under a leader.
+is_only_manager() {
+  jq -e '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
+    <<<"${DOCKER_INFO}" >/dev/null
 }
 
 has_foreign_swarm_certificate() {

@@ -17,8 +17,8 @@ assess_swarm_membership() {
   esac
 }
 
-# Compares node IDs rather than addresses, because the Swarm may use another network than etcd. Only the certificates
-# can prove that it is another Swarm: while Docker reconnects, its list of managers is incomplete.
+# Compares node IDs rather than addresses, because the Swarm may use another network than etcd. While Docker
+# reconnects, its list of managers is incomplete, so a missing recovery host does not prove that it is another Swarm.
 probe_swarm_membership() {
   local node_state manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
@@ -31,11 +31,17 @@ probe_swarm_membership() {
     echo foreign
   elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
     get_docker_info '"member \(.Swarm.NodeID)"'
-  elif has_foreign_swarm_certificate; then
+  elif is_only_manager || has_foreign_swarm_certificate; then
     echo foreign
   else
     echo "${node_state:-unknown}"
   fi
+}
+
+# A second revival, made here, forks the Swarm and keeps its certificates. Docker counts managers only under a leader.
+is_only_manager() {
+  jq -e '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
+    <<<"${DOCKER_INFO}" >/dev/null
 }
 
 has_foreign_swarm_certificate() {
