@@ -151,9 +151,9 @@ apply() {
     step "4.3, 4.4 Verify that etcd is healthy, with ${HOST} as its only voting member" verify_restored_etcd
     step '4.4 Hold the other servers until their own scripts have set their old data aside' \
       hold_returning_servers 'host-2' 'host-3'
+    step "4.4 Verify that Docker's overlay networking is up" require_overlay_networking
   fi
   step "4.4 Announce recovery ${RUN_DIR##*/} to the other hosts" publish_recovery
-  step "4.4 Verify that Docker's overlay networking is up" require_overlay_networking
   if [[ -e plan-recovery/new-swarm ]]; then
     # Rarely: phase 1 has created a new Swarm
     step "4.4 Recreate the databases' networks and services in the new Swarm" restore_database_services

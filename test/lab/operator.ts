@@ -306,7 +306,10 @@ export const recoveryHostOf = ({ cluster, bundle }: Operator): Host =>
   hostOf(cluster, scriptOf(bundle, 'prepare').host);
 
 /** The host on which a script asks for a Docker restart: its own or, in phase 8, another. */
-export function dockerToRestart({ host, output }: ScriptRun): string | undefined {
+export function dockerToRestart({
+  host,
+  output,
+}: Pick<ScriptRun, 'host' | 'output'>): string | undefined {
   const advice = /Fix: (?:on (\S+): )?systemctl restart docker/u.exec(output);
   return advice === null ? undefined : (advice[1] ?? host);
 }

@@ -3,9 +3,9 @@
 import { appendFile, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Cluster, hostOf } from '../cluster.ts';
+import { type Cluster, hostOf, restartDocker } from '../cluster.ts';
 import { attempt, until } from '../machines.ts';
-import { type Bundle, transcripts } from '../operator.ts';
+import { type Bundle, dockerToRestart, transcripts } from '../operator.ts';
 import type { Stage } from '../stage.ts';
 import { countRowsPerInstance, type Database, query } from './databases.ts';
 import { type Commit, startWriter } from './writer.ts';
@@ -39,6 +39,7 @@ export async function startIncident(site: Site, name: string) {
   const stopWriters = () => Promise.all(writers.map((writer) => writer.stop()));
   let writers = startWriters();
   const commands: Command[] = [];
+  const restarted = new Set<string>();
   let pausedAt: number | undefined;
   await until(
     '20 commits on every node',
@@ -46,7 +47,7 @@ export async function startIncident(site: Site, name: string) {
     async () => nodes.every(({ commits }) => commits.length >= 20) || null,
   );
 
-  /** Runs a command in the bundle's directory on a host, and returns its output. */
+  /** Runs a command in the bundle's directory on a host, and returns its output. Restarts Docker if told to. */
   async function type(host: string, command: string, expectedStatus = 0): Promise<string> {
     const at = Date.now();
     const argv = ['bash', '-ec', `cd /root/recovery/host-1; exec 2>&1; ${command}`];
@@ -57,6 +58,12 @@ export async function startIncident(site: Site, name: string) {
     const summary = `${host}# ${command} (status ${status}, ${seconds.toFixed(0)} s)`;
     stage.note(summary);
     await appendFile(transcript, `${summary}\n${stdout}\n`);
+    const stuck = dockerToRestart({ host, output: stdout });
+    if (stuck !== undefined && !restarted.has(stuck)) {
+      restarted.add(stuck);
+      await restartDocker(cluster, hostOf(cluster, stuck));
+      return type(host, command, expectedStatus);
+    }
     if (status !== expectedStatus) throw new Error(`${summary}\n${stdout}`);
     return stdout;
   }
