@@ -113,14 +113,19 @@ test('every function a script calls is defined in it', () => {
 const pinnedShellcheck = (version: string) =>
   fileURLToPath(new URL(`../.cache/shellcheck/${version}/shellcheck`, import.meta.url));
 
-test('ShellCheck finds nothing in any script, short of its slow data flow analysis', async () => {
+test('ShellCheck finds nothing in any function, short of its slow data flow analysis', async () => {
   vi.stubEnv('SHELLCHECK_OPTS', '--extended-analysis=false');
   onTestFinished(() => void vi.unstubAllEnvs());
-  const { linter, findings } = await lintScripts(
-    bundles,
-    everyScript.map(({ path }) => path),
-    { given: pinnedShellcheck('0.11.0'), complete: true },
-  );
+  const others = everyScript
+    .filter(
+      ({ path, text }) =>
+        !isRecoveryScript(text) && /^(three|systemd|before-the-incident\/[^/]+$)/u.test(path),
+    )
+    .map(({ path }) => path);
+  const { linter, findings } = await lintScripts(bundles, [...coveringScripts(), ...others], {
+    given: pinnedShellcheck('0.11.0'),
+    complete: true,
+  });
   expect(linter).toMatchObject({ found: true });
   expect(formatDiagnostics(findings, { colour: false })).toBe('');
 });
@@ -135,7 +140,9 @@ test('ShellCheck finds nothing', { tags: ['exhaustive'] }, async () => {
   expect(formatDiagnostics(findings, { colour: false })).toBe('');
 });
 
-test('ShellCheck finds nothing in a single script, run as a reviewer would', async () => {
+test('ShellCheck finds nothing in a single script, run as a reviewer would', {
+  tags: ['exhaustive'],
+}, async () => {
   // npm's wrapper has the same name.
   const found = await which('shellcheck', { all: true });
   const own = found.filter((path) => !realpathSync(path).endsWith('.js'))[0] ?? 'no ShellCheck';

@@ -64,7 +64,7 @@ function everyPlan(check: (plan: Plan) => void, runs: number): void {
   );
 }
 
-test('the order of hosts affects only the copy of the inventory', () => {
+test('the order of hosts affects only the copy of the inventory', { tags: ['exhaustive'] }, () => {
   const copies = /(^|\/)(inventory\.json|SHA256SUMS)$/u;
   const files = (text: string) =>
     [...emitBundle(plansOf(text), text, templates)].filter(({ path }) => !copies.test(path));
@@ -84,7 +84,7 @@ test('the order of hosts affects only the copy of the inventory', () => {
   );
 });
 
-test('compile and emit produce the same files', () => {
+test('compile and emit produce the same files', { tags: ['exhaustive'] }, () => {
   everyPlan((plan) => {
     const read = readPlan(serializePlan(plan), 'plan.json');
     if (!read.ok) throw new Error(read.diagnostics.map(({ what }) => what).join('; '));

@@ -67,7 +67,7 @@ fi
 # teardown_suite fails on a change that no script lists. It is not among the planned tests.
 if grep -q '^not ok .* teardown_suite' .cache/bats.tap; then count 0 1; else count 1 0; fi
 
-if [[ "${scope}" != '--quick' ]]; then
+if [[ "${scope}" == '--all' ]]; then
   announce 'declared changes that no test makes'
   if npx tsx test/changes/check.ts --unmatched; then count 1 0; else count 0 1; fi
 fi

@@ -19,6 +19,7 @@ load case
   refute grep -q secret-1 "${DATA}/plan-recovery/log"
 }
 
+# bats test_tags=exhaustive
 @test "on ext4, the snapshot becomes the archive without being copied" {
   local image="${BATS_TEST_TMPDIR}/disk"
   truncate -s 64M "${image}"
@@ -118,6 +119,7 @@ load case
   back_up 78 'a backup holds at most 8192 KiB'
 }
 
+# bats test_tags=exhaustive
 @test "a database at its quota is backed up, watch.sh reports the alarm, and triage's commands clear it" {
   stop_control_plane
   start_control_plane --quota-backend-bytes 1000000

@@ -74,7 +74,10 @@ assert_agreement() {
 }
 
 while IFS='|' read -r name before_backup after_backup expected reason; do
-  bats_test_function --description "${name}" -- \
+  # CI runs one case that passes, and three that fail: on the stack file, on the image and on the copy.
+  tags='exhaustive'
+  if [[ "${name}" =~ ^an\ (env_file|image|off-host) ]]; then tags='slow'; fi
+  bats_test_function --tags "${tags}" --description "${name}" -- \
     assert_agreement "${name}" "${before_backup}" "${after_backup}" "${expected}" "${reason}"
 done <<'CASES'
 an env_file and a secret's file that before.files omits|add_to_service 'env_file: app.env' 'secrets: [key]'; add_to_stack 'secrets:' '  key: {file: ./key}'; echo 1 >"${site}/key"||passes|could be recovered today

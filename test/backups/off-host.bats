@@ -37,6 +37,7 @@ load case
   refute_output --partial 'no off-host copy'
 }
 
+# bats test_tags=exhaustive
 @test "rclone uses the inventory's proxy, even if rsync has failed; unencrypted copies get a warning" {
   BUNDLE=proxied
   overlay /root

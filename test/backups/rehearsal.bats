@@ -84,6 +84,7 @@ fails() {
   rehearse 69 'jq 1.6 or later is required, found: 1.5'
 }
 
+# bats test_tags=exhaustive
 @test "it finds the hosts and databases below etcd_key_root" {
   for key in hosts/host-1 databases/db1; do
     ctl del "/${key}"

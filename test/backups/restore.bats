@@ -46,6 +46,7 @@ repack() (
   diff -r certificates "${DATA}/certificates"
 }
 
+# bats test_tags=exhaustive
 @test "the key can come from a pipe, and the archive can be compressed before or after it was encrypted" {
   local dry_run=(01-prepare-on-host-1.sh --fenced host-2,host-3 --from "${bad}")
   BUNDLE=encrypted back_up
@@ -64,6 +65,7 @@ repack() (
   restores "${bad}" --identity <(cat "${WORK}/key")
 }
 
+# bats test_tags=exhaustive
 @test "a large snapshot is verified while it is extracted, before anything is stopped" {
   head -c 1400000 /dev/urandom | base64 -w 0 >"${WORK}/site/value"
   for key in {1..10}; do ctl put --max-request-bytes 10485760 "/big/${key}" <"${WORK}/site/value"; done

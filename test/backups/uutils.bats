@@ -14,6 +14,7 @@ install_uutils() {
   [[ "$("${WORK}/tools/stat" --version)" != *GNU* ]]
 }
 
+# bats test_tags=exhaustive
 @test "backup, rehearsal, monitoring and restore work with uutils" {
   BUNDLE=encrypted
   install_uutils

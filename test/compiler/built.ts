@@ -28,6 +28,14 @@ export interface Built {
   readonly plan: (args: readonly string[], options?: RunOptions) => Ran;
 }
 
+/** A run is too short to pay for optimized code, which would take a third of the tests' processor time. */
+const nodeOptions = [
+  '--no-opt',
+  '--sparkplug',
+  '--min-semi-space-size=32',
+  '--max-semi-space-size=64',
+];
+
 /** Builds the program. Throws what the bundler reports. */
 export function built(): Built {
   const home = fileURLToPath(new URL('../../', import.meta.url));
@@ -38,7 +46,7 @@ export function built(): Built {
   execFileSync(process.execPath, [join(home, 'compiler/build.js'), place]);
   const cli = join(place, 'dist/cli.js');
   const plan = (args: readonly string[], options: RunOptions = {}) =>
-    spawnSync(process.execPath, [cli, ...args], {
+    spawnSync(process.execPath, [...nodeOptions, cli, ...args], {
       encoding: 'utf8',
       cwd: options.cwd ?? place,
       env: { PATH: process.env.PATH ?? '', ...options.env },

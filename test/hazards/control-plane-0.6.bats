@@ -14,6 +14,7 @@ load ../scripts/case
   refused 78 'older than 0.7' "${reattach}"
 }
 
+# bats test_tags=exhaustive
 @test "0.6: a cluster without databases is recovered completely" {
   local script
   export WORLD_GENERATION=0.6 WORLD_VARIANT='no database'
@@ -25,6 +26,7 @@ load ../scripts/case
   assert_equal "$(members_now | cut -d '|' -f 1,2,5 | sort)" $'started|host-1|false\nstarted|host-2|false\nstarted|host-3|false'
 }
 
+# bats test_tags=exhaustive
 @test "0.6: a survivor whose old etcd is still running is removed and joined" {
   export WORLD_GENERATION=0.6 WORLD_VARIANT='no database'
   world_for "${five}" 05-reattach-on-eu-2.sh

@@ -63,6 +63,7 @@ finish_recovery() {
   assert_equal "$(get_rows host-2)" '0 1 2 3 4'
 }
 
+# bats test_tags=exhaustive
 @test "a stale backup: the instance that took over returns first, and waits too" {
   with_replica "${three}" host-3 host-2
   restore_stale_backup
@@ -82,6 +83,7 @@ finish_recovery() {
   assert_primary host-2 '0 1 2 3 4'
 }
 
+# bats test_tags=exhaustive
 @test "a replica that the backup does not know is reported for repair" {
   with_replica "${three}" host-1 host-2
   restore_stale_backup
@@ -122,6 +124,7 @@ finish_recovery() {
   assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2 3 4'
 }
 
+# bats test_tags=exhaustive
 @test "with current data, a primary that survived is not held, and its replica rejoins as it is" {
   with_replica "${three}" host-1 host-2
   lose_quorum
@@ -205,6 +208,7 @@ finish_recovery() {
   assert_equal "$(get_rows host-2)" '0 1'
 }
 
+# bats test_tags=exhaustive
 @test "--gone does not wait for an instance whose disk is lost" {
   with_replica "${three}" host-1 host-3
   restore_stale_backup
@@ -263,6 +267,7 @@ diverge() {
   assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 3 4 5'
 }
 
+# bats test_tags=exhaustive
 @test "an instance that runs but does not answer is waited for, and then reported" {
   with_replica "${three}" host-1 host-2
   restore_stale_backup
@@ -273,6 +278,7 @@ diverge() {
   assert_held
 }
 
+# bats test_tags=exhaustive
 @test "the hold of a node that has been removed is dropped" {
   with_replica "${three}" host-2 host-3
   restore_stale_backup
@@ -314,6 +320,7 @@ promote_replica() {
   assert [ -e "$(data_path host-1 plan-recovery/holds/app:n1)" ]
 }
 
+# bats test_tags=exhaustive
 @test "on systemd, a rollback stops an outdated instance on its own host, and the next recovery starts it" {
   compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   with_replica three-on-systemd host-1 host-2
@@ -328,6 +335,7 @@ promote_replica() {
   assert_held
 }
 
+# bats test_tags=exhaustive
 @test "a rollback leaves the instances alone if the primary has not changed" {
   with_replica "${three}" host-1 host-2
   lose_quorum

@@ -53,6 +53,7 @@ setup() {
   assert_fix 'roll back here'
 }
 
+# bats test_tags=exhaustive
 @test "a survivor whose Swarm is pending is told to wait, never to remove itself" {
   local script='seven/05-reattach-on-host-2.sh'
   world_before "${script}"

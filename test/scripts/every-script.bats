@@ -3,13 +3,22 @@
 # succeeds, and a second run changes nothing.
 load case
 
+# One complete recovery is among the quick tests. CI adds the rest of that example, the restore after a total loss, and
+# the first script of each kind that the example lacks.
 register_tests() {
-  local script tags
+  local script kind tags
+  local -A seen=()
   for script in "${GENERATED}"/{"${three}","${five}",total-loss,guide-rejoin}/{,if-needed/}[0-9]*.sh; do
     script="${script#"${GENERATED}/"}"
-    # One complete recovery is among the quick tests.
-    tags='slow'
-    if [[ "${script}" == "${three}"/0* ]]; then tags='quick'; fi
+    [[ "${script##*/}" =~ ^[0-9]+-(join-client|start-clients|[a-z]+) ]] && kind="${BASH_REMATCH[1]}"
+    if [[ "${script}" == "${three}"/0* ]]; then
+      tags='quick'
+    elif [[ "${script}" == "${three}"/* || "${script}" == total-loss/0[1-5]* || -z "${seen["${kind}"]:-}" ]]; then
+      tags='slow'
+    else
+      tags='exhaustive'
+    fi
+    seen["${kind}"]='yes'
     bats_test_function --tags "${tags}" --description "${script}" -- test_lifecycle "${script}"
   done
 }

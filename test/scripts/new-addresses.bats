@@ -40,6 +40,7 @@ assert_repointed() {
   refute_output --partial 192.168.104.
 }
 
+# bats test_tags=exhaustive
 @test "a systemd site moves, with a replacement and a client host" {
   compile_variant movable-systemd systemd '.hosts = [.hosts[0] as $first | range(1; 5) | $first + {id: "host-\(.)",
     addresses: ["192.168.104.\(.)"], mode: (if . == 4 then "client" else "server" end),
@@ -72,6 +73,7 @@ assert_repointed() {
   assert_output --partial 'hosts have moved: host-2 to 192.168.204.2'
 }
 
+# bats test_tags=exhaustive
 @test "without an inventory beside it, the verify script says to correct one's own" {
   local copy="${WORLD_SUITE}/bundles/without-inventory"
   world_after "${start}"

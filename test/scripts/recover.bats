@@ -36,6 +36,7 @@ load case
   assert [ ! -e "$(run_dir host-1 2)" ]
 }
 
+# bats test_tags=exhaustive
 @test "the recovery is not finished while a planned join is outstanding" {
   world_before guide-rejoin/07-join-on-host-2.sh
   switch_on host-4
@@ -54,6 +55,7 @@ load case
   assert_unchanged "${WORLD}/tmp/before"
 }
 
+# bats test_tags=exhaustive
 @test "after --gone, the recovery is finished only when the operator says that no replacement will come" {
   world_after "${start}"
   recover host-1 --status --gone host-2,host-3
@@ -112,6 +114,7 @@ load case
   assert [ -e "$(run_dir host-3)/before/etcd" ]
 }
 
+# bats test_tags=exhaustive
 @test "recover.sh leads a new server machine through remove and join" {
   world_after "${reattach}"
   replace_machine host-3
@@ -127,6 +130,7 @@ load case
   refute grep -rq plan-recovery "${WORLD}/state/service"
 }
 
+# bats test_tags=exhaustive
 @test "recover.sh leads a new client machine through remove, clear and join" {
   world_after guide-rejoin/08-join-on-host-3.sh
   replace_machine host-4
@@ -150,6 +154,7 @@ load case
   already_done before-the-incident/host-2/01-prepare-on-host-2.sh
 }
 
+# bats test_tags=exhaustive
 @test "a machine that cannot log in is told which server recovered" {
   build_world before-the-incident/host-2
   bundle='before-the-incident'
@@ -164,6 +169,7 @@ load case
   recovered host-2 'The recovery is finished' --writes-paused
 }
 
+# bats test_tags=exhaustive
 @test "a late removal does not send the operator back to hosts that have joined" {
   world_after guide-rejoin/08-join-on-host-3.sh
   replace_machine host-4
@@ -185,6 +191,7 @@ load case
   assert_equal "$(changes)" ''
 }
 
+# bats test_tags=exhaustive
 @test "the top-level recover.sh sends a client host to a server first" {
   compile_variant undecided guide-rejoin 'del(.recovery, .hosts[].state)'
   build_world undecided/host-1
@@ -193,6 +200,7 @@ load case
   assert_refuses 75 'host-4 is a client host'
 }
 
+# bats test_tags=exhaustive
 @test "a host that is rejoining is led back to its recovery while the recovery host stalls" {
   world_before before-the-incident/host-1/05-reattach-on-host-2.sh
   killed_at 'mv * generated.config.json' before-the-incident/host-1/05-reattach-on-host-2.sh
@@ -213,6 +221,7 @@ load case
   recovered host-1 'The recovery is finished'
 }
 
+# bats test_tags=exhaustive
 @test "a pre-incident bundle that names its recovery host leads there from every host" {
   compile_variant pinned before-the-incident '.recovery.host = "host-2"'
   build_world pinned/host-2

@@ -23,7 +23,7 @@ export BATS_LIB_PATH="${PWD}/node_modules"
 if (($# == 0)) || [[ ! -e "${*: -1}" ]]; then
   set -- "$@" test/scripts test/hazards test/monitoring
 fi
-jobs=$(nproc)
+jobs=$(($(nproc) + 1)) # bats takes up to a second to notice that a job has finished
 # The worlds live in memory, because the scripts sync every file that they write.
 TMPDIR=$(mktemp -d)
 export TMPDIR

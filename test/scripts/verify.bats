@@ -84,6 +84,7 @@ load case
   refused 75 'does not list the hosts' "${verify}"
 }
 
+# bats test_tags=exhaustive
 @test "a failed database fails the verification, even if one with a similar name had failed before" {
   world_before "${verify}"
   echo app-old >"$(run_dir host-1)/failed-before"
@@ -92,6 +93,7 @@ load case
   assert [ ! -e "$(run_dir host-1)/${verify##*/}.done" ]
 }
 
+# bats test_tags=exhaustive
 @test "a rerun verifies the databases again" {
   world_after "${verify}"
   in_world edit_database app '.state = "failed"'

@@ -84,7 +84,9 @@ describe('plan compile', () => {
   });
 });
 
-test('records the release and commit in the plan and on the first page', () => {
+test('records the release and commit in the plan and on the first page', {
+  tags: ['exhaustive'],
+}, () => {
   expect(plan(['--version']).stdout).toMatch(/^\d+\.\d+\.\d+\n$/u);
   // As `npm run build` writes it.
   writeFileSync(join(place, 'dist/commit'), '1d3da6353e10\n');

@@ -349,7 +349,9 @@ describe('signals', () => {
     expect(existsSync(join(place, 'stopped'))).toBe(false);
   });
 
-  test('the next run cleans up after a killed one, but a concurrent run does not', async () => {
+  test('the next run cleans up after a killed one, but a concurrent run does not', {
+    tags: ['exhaustive'],
+  }, async () => {
     const compile = ['compile', 'inventory.json', '--out', 'killed', '--no-lint'];
     const child = await waiting('killed');
     expect(plan(compile).status).toBe(0);

@@ -303,7 +303,7 @@ describe('explain and schema', () => {
   });
 });
 
-test('review and diff, with their exit statuses', () => {
+test('review and diff, with their exit statuses', { tags: ['exhaustive'] }, () => {
   const out = join(place, 'reviewed');
   const other = join(place, 'other');
   plan(['compile', inventory('reviewed', lost), '--out', out, '--no-lint']);

@@ -82,7 +82,9 @@ test('compile, compare, emit, pack and verify a bundle with tools', () => {
   expect(json).toMatchObject({ ok: true, result: { manifest: digest, hosts: ['s-2'] } });
 });
 
-test('a pre-incident bundle holds the tools once, and each plan can be emitted on its own', () => {
+test('a pre-incident bundle holds the tools once, and each plan can be emitted on its own', {
+  tags: ['exhaustive'],
+}, () => {
   const args = ['compile', 'before.json', '--out', 'before', '--tools', releases, '--no-lint'];
   expect(plan(args).status).toBe(0);
   const all = readdirSync(join(place, 'before'), { recursive: true, encoding: 'utf8' });

@@ -133,7 +133,7 @@ describe('hostile values', () => {
     expect(textOf(html).split(text).length).toBeGreaterThan(2);
   });
 
-  test('any text of an inventory', () => {
+  test('any text of an inventory', { tags: ['exhaustive'] }, () => {
     const text = fc.string({ unit: 'binary', maxLength: 30 }).filter((value) => {
       const unseen =
         /(?! )[\p{Cc}\p{Cf}\p{Cs}\p{Zs}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}\u2800]/u;
@@ -176,7 +176,7 @@ test('the diagrams show the voting members before, during and after the recovery
   ]);
 });
 
-test('many hosts are counted', () => {
+test('many hosts are counted', { tags: ['exhaustive'] }, () => {
   const [, , after] = readDiagrams({
     servers: ['alive', 'returning', 'lost'],
     clients: Array.from({ length: 250 }, (_, n) => (n % 5 === 0 ? 'replaced' : 'alive')),

@@ -33,8 +33,10 @@ afterAll(() => {
   for (const each of [pristine, place]) rmSync(each, { recursive: true });
 });
 
+const pristineReview = reviewBundle(pristine, null);
+
 async function known(): Promise<string> {
-  const { result } = await reviewBundle(pristine, null);
+  const { result } = await pristineReview;
   if (result === null) throw new Error('no result');
   const file = join(place, 'known.txt');
   writeFileSync(file, `# reviewed by two\n\n${formatDigests(result)}`);
@@ -70,7 +72,7 @@ test('a recovery script without the expected structure counts as new', async () 
 });
 
 test('with the digests of an older release, only the unlisted files are new', async () => {
-  const { result } = await reviewBundle(pristine, null);
+  const { result } = await pristineReview;
   const old = result?.digests.filter(({ name }) => !name.startsWith('file ')) ?? [];
   const file = join(place, 'old.txt');
   writeFileSync(file, old.map(({ sha256, name }) => `${sha256}  ${name}\n`).join(''));

@@ -17,6 +17,7 @@ import {
 } from '../stage.ts';
 
 export const oneReplaced: Scenario = {
+  extra: true,
   name: '2',
   title:
     '3 servers, 2 lost, one returns, one and a client are replaced: reattached, removed, joined',

@@ -105,6 +105,7 @@ export const losses: readonly Scenario[] = [
     run: removeForGood,
   },
   {
+    extra: true,
     name: '20',
     title: '3 servers, 2 lost, both return: nothing but recover.sh, four logins',
     generation: '0.9',
