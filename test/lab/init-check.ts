@@ -40,9 +40,10 @@ export async function verifyInit(
   ]);
   if (ran.status !== 0) throw new Error(`plan init failed: ${ran.stdout}${ran.stderr}`);
   const learned = JSON.parse(await readFile(out, 'utf8')) as Values;
-  const { notes, recovery, swarm } = byHand as Values;
+  const { before, notes, recovery, swarm } = byHand as Values;
   const answered = {
     ...learned,
+    before,
     notes,
     recovery,
     swarm,
