@@ -247,7 +247,7 @@ async function verifyKept(host: Host, before: readonly FileMark[]): Promise<stri
 
 /** Folders and files of a recovery that hold the product's own secrets, or an etcd database. */
 const productOwned =
-  /(^|\/)(before|copy|half|new|undone|half-joined-\d+)\/|\/(generated\.config\.json|config)$|\.(db|tar)$/;
+  /(^|\/)(before|copy|half|new|undone|attempt-\d+)\/|\/(generated\.config\.json|config)$|\.(db|tar)$/;
 
 /** Directories in which a script could have left a file. */
 const ordinaryFolders = ['etc', 'home', 'mnt', 'opt', 'root', 'srv', 'var/log', 'var/tmp'];
