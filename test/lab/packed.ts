@@ -40,7 +40,7 @@ export async function packBundle(cluster: Cluster, inventory: unknown): Promise<
   );
   const lines = stdout
     .split('\n')
-    .filter((line) => line.startsWith('  '))
+    .filter((line) => line.startsWith('  ') && !line.startsWith('  ssh '))
     .map((line) => line.trim().replace(/-[^ ]+(?=\.tar\.gz )/u, '-HOST'));
   const folder = / && cd (\S+) && /u.exec(lines[0] ?? '')?.[1];
   if (lines.length !== 2 || folder === undefined) throw new Error(`not two lines:\n${stdout}`);
