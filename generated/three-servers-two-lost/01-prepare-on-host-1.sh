@@ -26,44 +26,44 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   prepare_snapshot:
-#    1414   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]
-#    1419   etcdctl snapshot save $RUN_DIR/saving.db  [if no backup is restored]
+#    1416   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]
+#    1421   etcdctl snapshot save $RUN_DIR/saving.db  [if no backup is restored]
 #   stage_restored_data:
-#    1256   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
-#     461   {chown,chmod,chcon} ... $RUN_DIR/half
+#    1258   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
+#     463   {chown,chmod,chcon} ... $RUN_DIR/half
 #   revive_swarm:  [if the Swarm has no leader]
-#    2774   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
-#    2759 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
+#    2779   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
+#    2761 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
 #   leave_swarm:  [rarely, if this host has moved]
-#    2543 ! docker swarm leave --force  (stops all of that Swarm's containers here)
+#    2545 ! docker swarm leave --force  (stops all of that Swarm's containers here)
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
-#    3288   docker pull <image>  [if the image is not on this machine]
-#    2308   write <path>  (each other file of the backup that is missing here)
-#    3265 ! docker swarm init --advertise-addr <address>
-#    3271   docker node update --availability drain <node>
-#    3273   docker stack deploy --resolve-image never --compose-file - control-plane
-#    2504   docker service scale <service>=0
-#    2578   docker service update ... --constraint-add node.id==<node> control-plane_host-1
-#    2581 ! docker node demote <old node>
-#    2583 ! docker node rm --force <old node>
+#    3293   docker pull <image>  [if the image is not on this machine]
+#    2310   write <path>  (each other file of the backup that is missing here)
+#    3270 ! docker swarm init --advertise-addr <address>
+#    3276   docker node update --availability drain <node>
+#    3278   docker stack deploy --resolve-image never --compose-file - control-plane
+#    2506   docker service scale <service>=0
+#    2580   docker service update ... --constraint-add node.id==<node> control-plane_host-1
+#    2583 ! docker node demote <old node>
+#    2585 ! docker node rm --force <old node>
 #   stop_old_member:
-#    2897   docker service scale control-plane_host-1=0
-#    2919   docker kill <container>  (of control-plane_host-1)
-#    1414   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
-#    1419   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
+#    2902   docker service scale control-plane_host-1=0
+#    2924   docker kill <container>  (of control-plane_host-1)
+#    1416   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
+#    1421   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
 #   scale_down_hosts:
-#    2504   docker service scale {control-plane_host-2,control-plane_host-3}=0
+#    2506   docker service scale {control-plane_host-2,control-plane_host-3}=0
 #   stop_database_containers:  [if the Swarm has no leader]
-#    2794   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)
-#    2797   docker kill <container>  (once its Postgres has stopped)
+#    2799   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)
+#    2802   docker kill <container>  (once its Postgres has stopped)
 #   apply_new_address:  [rarely, if this host has moved]
-#    2524   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1
+#    2526   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1
 #   install_credentials:  [rarely, if this host has lost its credentials]
-#     430   mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
-#    1743   write {certificates,generated.config.json}  (from the backup)
-#    2308   write <path>  (each other file of the backup that is missing here)
+#     432   mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
+#    1745   write {certificates,generated.config.json}  (from the backup)
+#    2310   write <path>  (each other file of the backup that is missing here)
 #   finish_preparation:
-#    2941   docker node update --availability active --label-add plan.recovery=<recovery> <node>
+#    2946   docker node update --availability active --label-add plan.recovery=<recovery> <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -166,6 +166,8 @@ apply() {
       stage_restored_data --bump-revision 1000000000 --mark-compacted
   fi
   require_no_new_leader
+  # Another operator may have begun while the snapshot was saved.
+  if [[ "${SWARM_ACTION}" == 'keep' ]]; then require_no_foreign_mark; fi
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
     # When: the Swarm has no leader
     step "1.3 Revive the Swarm with ${HOST} as its only manager" revive_swarm
@@ -2744,7 +2746,7 @@ require_own_service() {
 
 # Makes this machine the only manager, with the network settings that it had.
 revive_swarm() {
-  local docker_root address listing
+  local docker_root address listing is_revived='yes'
   local -a settings
   docker_root=$(get_docker_info .DockerRootDir)
   address=$(get_docker_info .Swarm.NodeAddr)
@@ -2759,9 +2761,12 @@ revive_swarm() {
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
     warn "docker swarm init did not succeed: $(<"${SCRATCH}/output")"
+    is_revived='no'
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
+  # The leader may be another operator's recovery host, whose Control Plane this script would stop next.
+  if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
 }
 
 # Docker waits 8 s for the lost nodes to close their connections to its manager port. This only saves that time, and

@@ -29,6 +29,28 @@ load ../scripts/case
   refused_with 78 'host-1 has a leader' "${second}" --fenced host-3
 }
 
+@test "a recovery that begins elsewhere while the snapshot is saved is not stopped" {
+  local second='before-the-incident/host-2/01-prepare-on-host-2.sh' node
+  bundle='before-the-incident/host-1'
+  plan="${GENERATED}/${bundle}/plan.json"
+  play 01-prepare-on-host-1.sh
+  switch_on host-2
+  node=$(get_state host/host-1/node)
+  rm -- "${WORLD}/state/node/${node}/mark"
+  fault 'etcdutl snapshot restore*' run "put node/${node}/mark rival"
+  fails 78 'another host of this Swarm is being recovered' "${second}" --fenced host-1,host-3
+  refute grep -q 'docker service scale' <(journal)
+}
+
+@test "if the revival fails because another operator was faster, their recovery is not stopped" {
+  local node
+  build_world "${three}"
+  node=$(get_state host/host-2/node)
+  fault 'docker swarm init*' run "revive_swarm host-1; put node/${node}/mark rival; mark_node host-2 ready; exit 1"
+  fails 78 'another host of this Swarm is being recovered' "${prepare}" "${fenced[@]}"
+  refute grep -q 'docker service scale' <(journal)
+}
+
 @test "a host that has revived the same Swarm for itself has to join that of the recovery host" {
   local node info
   world_before "${reattach}"

@@ -128,7 +128,7 @@ require_own_service() {
 
 # Makes this machine the only manager, with the network settings that it had.
 revive_swarm() {
-  local docker_root address listing
+  local docker_root address listing is_revived='yes'
   local -a settings
   docker_root=$(get_docker_info .DockerRootDir)
   address=$(get_docker_info .Swarm.NodeAddr)
@@ -143,9 +143,12 @@ revive_swarm() {
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
     warn "docker swarm init did not succeed: $(<"${SCRATCH}/output")"
+    is_revived='no'
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
+  # The leader may be another operator's recovery host, whose Control Plane this script would stop next.
+  if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
 }
 
 # Docker waits 8 s for the lost nodes to close their connections to its manager port. This only saves that time, and
