@@ -37,18 +37,18 @@
 #   leave_swarm:  [rarely, if this host has moved]
 #    2545 ! docker swarm leave --force  (stops all of that Swarm's containers here)
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
-#    3293   docker pull <image>  [if the image is not on this machine]
+#    3294   docker pull <image>  [if the image is not on this machine]
 #    2310   write <path>  (each other file of the backup that is missing here)
-#    3270 ! docker swarm init --advertise-addr <address>
-#    3276   docker node update --availability drain <node>
-#    3278   docker stack deploy --resolve-image never --compose-file - control-plane
+#    3271 ! docker swarm init --advertise-addr <address>
+#    3277   docker node update --availability drain <node>
+#    3279   docker stack deploy --resolve-image never --compose-file - control-plane
 #    2506   docker service scale <service>=0
 #    2580   docker service update ... --constraint-add node.id==<node> control-plane_host-1
 #    2583 ! docker node demote <old node>
 #    2585 ! docker node rm --force <old node>
 #   stop_old_member:
-#    2902   docker service scale control-plane_host-1=0
-#    2924   docker kill <container>  (of control-plane_host-1)
+#    2903   docker service scale control-plane_host-1=0
+#    2925   docker kill <container>  (of control-plane_host-1)
 #    1416   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
 #    1421   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
 #   scale_down_hosts:
@@ -63,7 +63,7 @@
 #    1745   write {certificates,generated.config.json}  (from the backup)
 #    2310   write <path>  (each other file of the backup that is missing here)
 #   finish_preparation:
-#    2946   docker node update --availability active --label-add plan.recovery=<recovery> <node>
+#    2947   docker node update --availability active --label-add plan.recovery=<recovery> <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -2881,10 +2881,11 @@ require_planned_ports() {
 # Prints where a container's configuration file is on this host, or nothing.
 get_config_path() {
   local container="$1"
-  local mounts
+  local path mounts
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  if [[ -z "${path}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}" \
-    | map_container_paths "${mounts}"
+  map_container_paths "${mounts}" <<<"${path}"
 }
 
 has_data_dir_among() {

@@ -36,7 +36,7 @@
 #    1104   write certificates/etcd-server.crt...  (signed for the new address; the original is kept)
 #   repoint_instances:  [rarely, if this host has moved]
 #    1150   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    1531   docker stop <container>  (of that instance, if it is running)
+#    1536   docker stop <container>  (of that instance, if it is running)
 #   invalidate_auth_tokens:
 #     153   etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)
 #   stop_restored_etcd:
@@ -1455,11 +1455,16 @@ quarantine_instance() {
   run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
 }
 
+# etcdctl fails in the same way for a user that does not exist and for an etcd that does not answer.
 get_etcd_roles() {
   local user="$1"
-  local users
-  users=$(read_etcd user list) || return
-  if is_listed "${user}" "${users}"; then read_etcd user get -w json "${user}" | jq -r '.roles[]?'; fi
+  local entry users
+  if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
+    users=$(read_etcd user list) || return
+    if ! is_listed "${user}" "${users}"; then return 0; fi
+    entry=$(read_etcd user get -w json "${user}") || return
+  fi
+  jq -r '.roles[]?' <<<"${entry}"
 }
 
 # A survivor that was cut off before the other servers failed looks current, but one of its replicas may have taken over.

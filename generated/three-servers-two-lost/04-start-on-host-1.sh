@@ -20,15 +20,15 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_service:
-#    2421   docker service update --replicas 1 ... control-plane_host-1
+#    2429   docker service update --replicas 1 ... control-plane_host-1
 #   hold_returning_servers:
-#    2238   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
+#    2246   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
 #   publish_recovery:
 #     188   etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup was restored]
 #     191   etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)
 #   restore_database_services:  [rarely, if phase 1 has created a new Swarm]
-#    2088   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2039   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2093   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2044   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
 #    1357   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
@@ -36,19 +36,19 @@
 #    1522   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
 #    1525   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
 #    1527   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2255   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2281   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1899   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1901   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1843   etcdctl user grant-role instance-<instance> ...
-#    1845   etcdctl del plan-recovery/quarantine/<instance>
-#    1994   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1996   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2263   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2289   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1904   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1906   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1848   etcdctl user grant-role instance-<instance> ...
+#    1850   etcdctl del plan-recovery/quarantine/<instance>
+#    1999   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2001   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #    1703   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
 #    1557   etcdctl del plan-recovery/holds/<node>
 #    1783   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
 #    1785   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2268   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    2276   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
 #    1783   etcdctl put plan-recovery/quarantine/<instance> ...
 #    1785   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #    1544 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
@@ -1786,11 +1786,16 @@ quarantine_instance() {
   run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
 }
 
+# etcdctl fails in the same way for a user that does not exist and for an etcd that does not answer.
 get_etcd_roles() {
   local user="$1"
-  local users
-  users=$(read_etcd user list) || return
-  if is_listed "${user}" "${users}"; then read_etcd user get -w json "${user}" | jq -r '.roles[]?'; fi
+  local entry users
+  if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
+    users=$(read_etcd user list) || return
+    if ! is_listed "${user}" "${users}"; then return 0; fi
+    entry=$(read_etcd user get -w json "${user}") || return
+  fi
+  jq -r '.roles[]?' <<<"${entry}"
 }
 
 # A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.
@@ -2167,17 +2172,15 @@ require_swarm_leader() {
 hold_service() {
   local service="$1" data_dir="$2"
   local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
-  local saved_delay delay mode limits limit
+  local settings saved_delay delay mode limits limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  saved_delay=$(get_saved_restart_delay "${service}")
+  settings=$(get_held_settings "${service}")
+  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
   if [[ -z "${saved_delay}" ]]; then
-    delay=$(get_service_spec "${service}" '(.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9')
-    mode=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))')
     changes=(--label-add "plan.recovery.env=${delay}s")
     if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
   fi
-  limits=$(get_restart_limits "${service}")
   if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
   for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
   # Docker reads a mount as a CSV record.
@@ -2185,13 +2188,18 @@ hold_service() {
     "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
-# A held task fails until the gate opens. Prints OPTION=VALUE for each setting under which Swarm would give up on it.
-get_restart_limits() {
+# Prints the settings that a hold changes, separated by semicolons: the restart delay that an earlier hold has saved,
+# the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the gate opens, and under
+# those limits Swarm would give up on it.
+get_held_settings() {
   local service="$1"
   get_service_spec "${service}" '[
-    "restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
-    "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-    "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" ")'
+    .Labels["plan.recovery.env"] // "",
+    ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
+    ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
+    (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+      "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+      "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))] | join(";")'
 }
 
 # Prints nothing unless the service is held.

@@ -21,28 +21,28 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#    2429   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    2500 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    2411   POST http://docker/swarm/join  (on Docker's socket)
+#    2431   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    2502 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    2413   POST http://docker/swarm/join  (on Docker's socket)
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
-#    2538   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    2541 ! docker node demote <old node>
-#    2543 ! docker node rm --force <old node>
+#    2540   docker service update ... --constraint-add node.id==<node> control-plane_host-2
+#    2543 ! docker node demote <old node>
+#    2545 ! docker node rm --force <old node>
 #   leave_old_cluster:
-#    2673   docker kill <container>  (of control-plane_host-2)
+#    2676   docker kill <container>  (of control-plane_host-2)
 #     532   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
 #     260   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
 #     599   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
 #   apply_new_address:  [rarely, if this host has moved]
-#    2481   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
+#    2483   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
 #   repoint_instances:  [rarely, if this host or the recovery host has moved]
 #    1109   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    2509   docker stop <container>  (of that instance, if it is running)
+#    2511   docker stop <container>  (of that instance, if it is running)
 #   start_member:
-#    2687   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
+#    2690   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
-#    2157   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2108   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2162   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2113   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
 #    1427   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
@@ -50,19 +50,19 @@
 #    1592   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
 #    1595   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
 #    1597   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2287   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2313   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1969   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1971   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1913   etcdctl user grant-role instance-<instance> ...
-#    1915   etcdctl del plan-recovery/quarantine/<instance>
-#    2063   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2065   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2289   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2315   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1974   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1976   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1918   etcdctl user grant-role instance-<instance> ...
+#    1920   etcdctl del plan-recovery/quarantine/<instance>
+#    2068   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2070   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #    1773   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
 #    1627   etcdctl del plan-recovery/holds/<node>
 #    1853   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
 #    1855   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2300   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    2302   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
 #    1853   etcdctl put plan-recovery/quarantine/<instance> ...
 #    1855   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #    1614 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
@@ -1856,11 +1856,16 @@ quarantine_instance() {
   run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
 }
 
+# etcdctl fails in the same way for a user that does not exist and for an etcd that does not answer.
 get_etcd_roles() {
   local user="$1"
-  local users
-  users=$(read_etcd user list) || return
-  if is_listed "${user}" "${users}"; then read_etcd user get -w json "${user}" | jq -r '.roles[]?'; fi
+  local entry users
+  if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
+    users=$(read_etcd user list) || return
+    if ! is_listed "${user}" "${users}"; then return 0; fi
+    entry=$(read_etcd user get -w json "${user}") || return
+  fi
+  jq -r '.roles[]?' <<<"${entry}"
 }
 
 # A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.
@@ -2239,17 +2244,15 @@ probe_replicas() {
 hold_service() {
   local service="$1" data_dir="$2"
   local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
-  local saved_delay delay mode limits limit
+  local settings saved_delay delay mode limits limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  saved_delay=$(get_saved_restart_delay "${service}")
+  settings=$(get_held_settings "${service}")
+  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
   if [[ -z "${saved_delay}" ]]; then
-    delay=$(get_service_spec "${service}" '(.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9')
-    mode=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))')
     changes=(--label-add "plan.recovery.env=${delay}s")
     if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
   fi
-  limits=$(get_restart_limits "${service}")
   if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
   for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
   # Docker reads a mount as a CSV record.
@@ -2257,19 +2260,18 @@ hold_service() {
     "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
-# A held task fails until the gate opens. Prints OPTION=VALUE for each setting under which Swarm would give up on it.
-get_restart_limits() {
+# Prints the settings that a hold changes, separated by semicolons: the restart delay that an earlier hold has saved,
+# the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the gate opens, and under
+# those limits Swarm would give up on it.
+get_held_settings() {
   local service="$1"
   get_service_spec "${service}" '[
-    "restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
-    "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-    "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" ")'
-}
-
-# Prints nothing unless the service is held.
-get_saved_restart_delay() {
-  local service="$1"
-  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
+    .Labels["plan.recovery.env"] // "",
+    ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
+    ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
+    (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+      "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+      "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))] | join(";")'
 }
 
 # Prints the host on which a script can restart an instance.
@@ -2650,10 +2652,11 @@ require_planned_ports() {
 # Prints where a container's configuration file is on this host, or nothing.
 get_config_path() {
   local container="$1"
-  local mounts
+  local path mounts
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  if [[ -z "${path}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}" \
-    | map_container_paths "${mounts}"
+  map_container_paths "${mounts}" <<<"${path}"
 }
 
 has_data_dir_among() {

@@ -1140,10 +1140,11 @@ require_service_manager() { require_commands 'docker'; }
 # Prints where a container's configuration file is on this host, or nothing.
 get_config_path() {
   local container="$1"
-  local mounts
+  local path mounts
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  if [[ -z "${path}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}" \
-    | map_container_paths "${mounts}"
+  map_container_paths "${mounts}" <<<"${path}"
 }
 
 # Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list

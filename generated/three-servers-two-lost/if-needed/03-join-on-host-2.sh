@@ -29,8 +29,8 @@
 #    1460 ! docker node demote <old node>
 #    1462 ! docker node rm --force <old node>
 #   stop_service:
-#    1590   docker service scale control-plane_host-2=0
-#    1612   docker kill <container>  (of control-plane_host-2)
+#    1591   docker service scale control-plane_host-2=0
+#    1613   docker kill <container>  (of control-plane_host-2)
 #   clear_server:
 #     471   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
 #     421   mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
@@ -39,7 +39,7 @@
 #   apply_new_address:  [rarely, if this host has moved]
 #    1389   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
 #   start_service:
-#    1618   docker service update --replicas 1 ... control-plane_host-2
+#    1619   docker service update --replicas 1 ... control-plane_host-2
 #   join_cluster:
 #     525   POST <the API of the joining host>/v1/cluster/join
 
@@ -1569,10 +1569,11 @@ require_planned_ports() {
 # Prints where a container's configuration file is on this host, or nothing.
 get_config_path() {
   local container="$1"
-  local mounts
+  local path mounts
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  if [[ -z "${path}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}" \
-    | map_container_paths "${mounts}"
+  map_container_paths "${mounts}" <<<"${path}"
 }
 
 has_data_dir_among() {

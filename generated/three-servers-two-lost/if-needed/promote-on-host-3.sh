@@ -25,26 +25,26 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1307   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1309   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1312   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1314   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   promote_held_nodes:
 #     859   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
 #     861   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
 #     864   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
 #     866   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    1367   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    1393   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1244   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1246   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1188   etcdctl user grant-role instance-<instance> ...
-#    1190   etcdctl del plan-recovery/quarantine/<instance>
-#    1307   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1309   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1372   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    1398   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1249   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1251   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1193   etcdctl user grant-role instance-<instance> ...
+#    1195   etcdctl del plan-recovery/quarantine/<instance>
+#    1312   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1314   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #    1048   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
 #     896   etcdctl del plan-recovery/holds/<node>
 #    1128   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
 #    1130   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    1380   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1385   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
 #    1128   etcdctl put plan-recovery/quarantine/<instance> ...
 #    1130   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #     883 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
@@ -1131,11 +1131,16 @@ quarantine_instance() {
   run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
 }
 
+# etcdctl fails in the same way for a user that does not exist and for an etcd that does not answer.
 get_etcd_roles() {
   local user="$1"
-  local users
-  users=$(read_etcd user list) || return
-  if is_listed "${user}" "${users}"; then read_etcd user get -w json "${user}" | jq -r '.roles[]?'; fi
+  local entry users
+  if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
+    users=$(read_etcd user list) || return
+    if ! is_listed "${user}" "${users}"; then return 0; fi
+    entry=$(read_etcd user get -w json "${user}") || return
+  fi
+  jq -r '.roles[]?' <<<"${entry}"
 }
 
 # A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.

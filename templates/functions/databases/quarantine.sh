@@ -17,11 +17,16 @@ quarantine_instance() {
   run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
 }
 
+# etcdctl fails in the same way for a user that does not exist and for an etcd that does not answer.
 get_etcd_roles() {
   local user="$1"
-  local users
-  users=$(read_etcd user list) || return
-  if is_listed "${user}" "${users}"; then read_etcd user get -w json "${user}" | jq -r '.roles[]?'; fi
+  local entry users
+  if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
+    users=$(read_etcd user list) || return
+    if ! is_listed "${user}" "${users}"; then return 0; fi
+    entry=$(read_etcd user get -w json "${user}") || return
+  fi
+  jq -r '.roles[]?' <<<"${entry}"
 }
 
 # A survivor that was cut off before the other servers failed looks current, but one of its replicas may have taken over.

@@ -3,17 +3,15 @@
 hold_service() {
   local service="$1" data_dir="$2"
   local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
-  local saved_delay delay mode limits limit
+  local settings saved_delay delay mode limits limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  saved_delay=$(get_saved_restart_delay "${service}")
+  settings=$(get_held_settings "${service}")
+  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
   if [[ -z "${saved_delay}" ]]; then
-    delay=$(get_service_spec "${service}" '(.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9')
-    mode=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))')
     changes=(--label-add "plan.recovery.env=${delay}s")
     if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
   fi
-  limits=$(get_restart_limits "${service}")
   if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
   for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
   # Docker reads a mount as a CSV record.
@@ -21,13 +19,18 @@ hold_service() {
     "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
-# A held task fails until the gate opens. Prints OPTION=VALUE for each setting under which Swarm would give up on it.
-get_restart_limits() {
+# Prints the settings that a hold changes, separated by semicolons: the restart delay that an earlier hold has saved,
+# the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the gate opens, and under
+# those limits Swarm would give up on it.
+get_held_settings() {
   local service="$1"
   get_service_spec "${service}" '[
-    "restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
-    "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-    "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" ")'
+    .Labels["plan.recovery.env"] // "",
+    ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
+    ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
+    (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+      "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+      "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))] | join(";")'
 }
 
 # Prints nothing unless the service is held.

@@ -58,10 +58,11 @@ require_planned_ports() {
 # Prints where a container's configuration file is on this host, or nothing.
 get_config_path() {
   local container="$1"
-  local mounts
+  local path mounts
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  if [[ -z "${path}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}" \
-    | map_container_paths "${mounts}"
+  map_container_paths "${mounts}" <<<"${path}"
 }
 
 has_data_dir_among() {

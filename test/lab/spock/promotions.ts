@@ -15,6 +15,7 @@ import {
 } from './databases.ts';
 import type { Incident } from './incident.ts';
 import { bringBack, loseQuorum, type Situation, takeBackup } from './situations.ts';
+import { type Commit, startWriter } from './writer.ts';
 
 const recover = 'bash recover.sh --yes';
 const restore = `${recover} --fenced host-2,host-3`;
@@ -100,9 +101,21 @@ export async function recoveryHostMissedFailover(
 async function rollbackFollowsPromotion(incident: Incident): Promise<void> {
   const { stage, cluster, type, withoutWrites, secondsToCommit } = incident;
   await withoutWrites(() => loseQuorum(incident, twoOfThree));
+  // The application's writer tries the lost host first, and waits 2 s for it.
+  const commits: Commit[] = [];
+  const direct = fenced.nodes.map((node) =>
+    startWriter(cluster, { ...node, host_ids: ['host-1'] }, commits),
+  );
+  const began = Date.now();
   await type('host-1', restore);
-  const seconds = await until('a commit', 120, async () => secondsToCommit(fenced.id));
-  stage.note(`the replica of the fenced primary commits ${seconds} s after the first command`);
+  const seconds = await until('a commit', 120, async () =>
+    commits[0] ? secondsToCommit(fenced.id) : null,
+  );
+  await Promise.all(direct.map((writer) => writer.stop()));
+  const own = ((commits[0]?.at ?? Number.NaN) - began) / 1000;
+  stage.note(
+    `the replica of the fenced primary commits ${own} s after the first command, for the application ${seconds} s`,
+  );
   await commitBulkRows(incident);
 
   const output = await type(
