@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Tests backups and rehearsals with real etcd, tar, age, rsync and rclone. Run it as root. Arguments go to bats.
+# Tests backups and rehearsals with real etcd, tar, age, rsync and rclone. Run it as root. Arguments go to bats,
+# which runs every file unless some are named last.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -7,9 +8,9 @@ bash test/scripts/quick-jq.sh
 bash test/packages.sh .cache/uutils trixie rust-coreutils libc6 libgcc-s1 libselinux1 libpcre2-8-0 libonig5
 export BATS_LIB_PATH="${PWD}/node_modules"
 mkdir -p .cache
+if (($# == 0)) || [[ ! -e "${*: -1}" ]]; then set -- "$@" test/backups; fi
 status=0
-bash test/backups/isolate.sh node_modules/bats/bin/bats --tap --timing "$@" test/backups | tee .cache/backups.tap \
-  || status="$?"
+bash test/backups/isolate.sh node_modules/bats/bin/bats --tap --timing "$@" | tee .cache/backups.tap || status="$?"
 awk '/^ok / { passed++ } /^not ok / { failed++ } END { printf "backups: %d passed, %d failed\n", passed, failed }' \
   .cache/backups.tap
 exit "${status}"

@@ -19,7 +19,7 @@ export function runOutside(path: string, name = '', guard = ''): readonly TestRe
   const filter = name === '' ? '.' : `^${name.replace(/[^\w -]/gu, '.')}$`;
   const isBats = path.startsWith('test/backups');
   const [program = '', ...options] = isBats
-    ? ['bash', 'test/backups/run.sh', '--filter', filter]
+    ? ['bash', 'test/backups/run.sh', '--filter', filter, path]
     : [
         'npx',
         'vitest',
