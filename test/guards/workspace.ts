@@ -47,7 +47,7 @@ function dropStaleWorlds(): void {
 }
 
 export function createWorkspace(): void {
-  const copied = ['compiler', 'generated', 'templates', 'test', 'package.json'];
+  const copied = ['compiler', 'generated', 'templates', 'test', 'package.json', 'tsconfig.json'];
   const linked = ['node_modules', '.cache/jq-1.7', '.cache/tools'];
   dropStaleWorlds();
   for (const path of [...copied, ...linked, '.cache/bundles']) {
