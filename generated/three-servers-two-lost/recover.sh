@@ -540,22 +540,27 @@ hand_over() {
   elif [[ "${host}" != "${RECOVERY_HOST}" ]]; then
     info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --gone ${gone}${host}"
   fi
-  # The next host cannot ask the cluster where the recovery host is, and the cluster does not know a client's address yet.
-  if [[ "${host}" != "${RECOVERY_HOST}" ]]; then
-    command+=$(get_moved_option "${RECOVERY_HOST}")
-    if is_ip_address "${ADDRESSES_OF["${host}"]%% *}"; then
-      info "If ${host} has a new address, add: --host ${host} --address ADDRESS"
-    fi
-  elif ! is_one_of "${HOST}" "${SERVERS[@]}"; then
-    command+=$(get_moved_option "${HOST}")
+  command+=$(get_moved_option "${host}")
+  if [[ "${host}" != "${RECOVERY_HOST}" ]] && is_ip_address "${ADDRESSES_OF["${host}"]%% *}"; then
+    info "If ${host} has a new address, add: --host ${host} --address ADDRESS"
   fi
   finish 0 elsewhere "Next: ${script}. Log in to ${host} (${ADDRESSES_OF["${host}"]%% *}) and run: ${command}" \
     "${script}" "${host}"
 }
 
+# Prints the moves that the next host cannot learn from the cluster: that of the recovery host, and those of client
+# hosts, which are passed on until they reach the recovery host.
 get_moved_option() {
-  local host="$1"
-  if has_moved "${host}"; then echo " --moved ${host}=${ADDRESSES_OF["${host}"]%% *}"; fi
+  local next_host="$1"
+  local host moves=''
+  for host in "${HOSTS[@]}"; do
+    if [[ "${host}" == "${next_host}" ]] || ! has_moved "${host}"; then continue; fi
+    if [[ "${host}" == "${RECOVERY_HOST}" ]] \
+      || { [[ "${HOST}" != "${RECOVERY_HOST}" ]] && ! is_one_of "${host}" "${SERVERS[@]}"; }; then
+      moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"
+    fi
+  done
+  if [[ -n "${moves}" ]]; then echo " --moved ${moves}"; fi
 }
 
 finish() {
@@ -564,7 +569,7 @@ finish() {
   left=$(printf '%s\n' "${LEFT[@]}")
   if [[ -n "${left}" ]]; then info "Left to do: ${left//$'\n'/; }"; fi
   if [[ "${state}" == 'stopped' ]] && has_moved "${RECOVERY_HOST}"; then
-    info "On any other host, add:$(get_moved_option "${RECOVERY_HOST}" || true)"
+    info "On any other host, add:$(get_moved_option '' || true)"
   fi
   info "${text}"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then
