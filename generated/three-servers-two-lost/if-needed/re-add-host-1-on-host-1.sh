@@ -37,55 +37,55 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    2924   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2926   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2927   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2929   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    2433   etcdctl put plan-recovery/restore/$database
+#    2436   etcdctl put plan-recovery/restore/$database
 #     978   etcdctl put plan-recovery/removed/$database
-#    2204 ! etcdctl user delete instance-<instance>
-#    2874 ! docker service rm <service>  (each one of $database)
+#    2207 ! etcdctl user delete instance-<instance>
+#    2877 ! docker service rm <service>  (each one of $database)
 #    1344 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
 #    1324 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   restore_from_repository:  [rarely, if --restore-database was given]
-#    2540   etcdctl del plan-recovery/restore/$database
+#    2543   etcdctl del plan-recovery/restore/$database
 #    1324 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
-#    2580   etcdctl put plan-recovery/restore/$database
-#    2582   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
-#    2924   docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]
-#    2926   docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2583   etcdctl put plan-recovery/restore/$database
+#    2585   POST http://192.168.104.1:3000/v1/databases  (with restore_config)
+#    2927   docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]
+#    2929   docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #     978   etcdctl put plan-recovery/removed/$database
-#    2924   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2926   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2193 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2764 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2773   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    1956 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2764 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2773   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    1983   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2764 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2773   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2412   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
+#    2927   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2929   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2196 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2767 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2776   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    1959 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2767 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2776   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1986   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2767 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2776   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2415   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
 #   rebuild_database:
-#    2924   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2926   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2193 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2764 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2773   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2927   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2929   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    2196 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2767 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2776   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
 #     978   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1956 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2764 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2773   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    1959 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2767 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2776   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
 #     978   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
 #     978   etcdctl put plan-recovery/removed/$database
-#    1983   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2764 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2773   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2412   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
+#    1986   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2767 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2776   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2415   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
 #   verify_databases:
-#    2924   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2926   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2308   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    2927   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2929   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2311   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1384,9 +1384,12 @@ its original id and spec to ${RECOVERY_API}/v1/databases"
 # Succeeds if nothing is left of a database but its entry in the restored backup.
 is_deleted_since_backup() {
   local database="$1"
-  local directory deployed stopped
+  local directory created restored deployed stopped
   directory=$(get_database_directory "${database}")
   has_marker from-backup || return 1
+  # One that is newer than the recovery, such as one that it has restored from its repository, is not in the backup.
+  created=$(jq -r .created_at "${directory}/database.json") && created=$(date -d "${created}" +%s) || return 1
+  restored=$(stat -c %Y -- "${RUN_DIR}/from-backup") && ((created < restored)) || return 1
   jq -e '.instances // [] | all(.state == "stopped")' "${directory}/database.json" >/dev/null || return 1
   deployed=$(list_deployed_databases) && stopped=$(list_stopped_instances "${database}") || return 1
   [[ -z "${stopped}" ]] && ! is_listed "${database}" "${deployed}"

@@ -72,9 +72,12 @@ Verification will show the remedy"
 # Succeeds if nothing is left of a database but its entry in the restored backup.
 is_deleted_since_backup() {
   local database="$1"
-  local directory deployed stopped
+  local directory created restored deployed stopped
   directory=$(get_database_directory "${database}")
   has_marker from-backup || return 1
+  # One that is newer than the recovery, such as one that it has restored from its repository, is not in the backup.
+  created=$(jq -r .created_at "${directory}/database.json") && created=$(date -d "${created}" +%s) || return 1
+  restored=$(stat -c %Y -- "${RUN_DIR}/from-backup") && ((created < restored)) || return 1
   jq -e '.instances // [] | all(.state == "stopped")' "${directory}/database.json" >/dev/null || return 1
   deployed=$(list_deployed_databases) && stopped=$(list_stopped_instances "${database}") || return 1
   [[ -z "${stopped}" ]] && ! is_listed "${database}" "${deployed}"

@@ -48,8 +48,8 @@ update_database() {
 # The only database that a script creates is one that it restores.
 create_database() {
   local database
-  database=$(jq -c 'select(.id == "app" and .spec.nodes[0].restore_config) | del(.spec.database_users[]?.password)
-    | . + {state: "creating", created_at: "2026-12-01T08:00:00Z"}' <<<"${BODY}")
+  database=$(jq -c --argjson now "${CLOCK}" 'select(.id == "app" and .spec.nodes[0].restore_config)
+    | del(.spec.database_users[]?.password) | . + {state: "creating", created_at: ($now | todate)}' <<<"${BODY}")
   [[ -n "${database}" ]] || unsupported 'a database without restore_config'
   [[ ! -e "${STATE_DIR}/database/app.json" ]] || reply_error 409 database_already_exists 'database already exists'
   put database/app.json "${database}"
