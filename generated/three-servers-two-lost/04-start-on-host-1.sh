@@ -151,8 +151,8 @@ apply() {
     step "4.3, 4.4 Verify that etcd is healthy, with ${HOST} as its only voting member" verify_restored_etcd
     step '4.4 Hold the other servers until their own scripts have set their old data aside' \
       hold_returning_servers 'host-2' 'host-3'
-    step "4.4 Verify that Docker's overlay networking is up" require_overlay_networking
   fi
+  step "4.4 Verify that Docker's overlay networking is up" require_overlay_networking
   step "4.4 Announce recovery ${RUN_DIR##*/} to the other hosts" publish_recovery
   if [[ -e plan-recovery/new-swarm ]]; then
     # Rarely: phase 1 has created a new Swarm
@@ -2175,7 +2175,7 @@ hold_service() {
   local settings saved_delay delay mode limits limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  settings=$(get_held_settings "${service}")
+  settings=$(get_settings_before_hold "${service}")
   IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
@@ -2191,7 +2191,7 @@ hold_service() {
 # Prints the settings that a hold changes, separated by semicolons: the restart delay that an earlier hold has saved,
 # the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the gate opens, and under
 # those limits Swarm would give up on it.
-get_held_settings() {
+get_settings_before_hold() {
   local service="$1"
   get_service_spec "${service}" '[
     .Labels["plan.recovery.env"] // "",

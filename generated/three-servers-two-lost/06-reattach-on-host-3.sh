@@ -2247,7 +2247,7 @@ hold_service() {
   local settings saved_delay delay mode limits limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  settings=$(get_held_settings "${service}")
+  settings=$(get_settings_before_hold "${service}")
   IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
@@ -2263,7 +2263,7 @@ hold_service() {
 # Prints the settings that a hold changes, separated by semicolons: the restart delay that an earlier hold has saved,
 # the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the gate opens, and under
 # those limits Swarm would give up on it.
-get_held_settings() {
+get_settings_before_hold() {
   local service="$1"
   get_service_spec "${service}" '[
     .Labels["plan.recovery.env"] // "",

@@ -22,18 +22,18 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1888   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1890   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1889   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1891   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   restart_hosts:
-#    2184   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
+#    2185   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
 #   close_recovery:
-#    2235   docker node update --label-rm plan.recovery <node>
-#    1982   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
-#    1933   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
+#    2258   docker node update --label-rm plan.recovery <node>
+#    1983   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
+#    1934   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
 #   verify_databases:
-#    1888   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1890   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1718   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    1889   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1891   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1719   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -111,6 +111,7 @@ preflight() {
   require_hosts_back
   require_healthy_voters
   require_swarm_leader
+  require_overlay_networking
   select_restarts 'rolling'
   assess_stack_file
   if ((${#RESTARTS[@]} > 0)) || is_corrected_stack_pending; then return; fi
@@ -2210,6 +2211,28 @@ probe_new_task() {
     echo stopping
   else
     docker_once inspect "${task}" | jq -ner 'input[0].Status.State | strings' 2>/dev/null || echo unknown
+  fi
+}
+
+# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
+# host's network and works, but the databases on this host are cut off from all others.
+require_overlay_networking() {
+  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unknown' probe_overlay_networking; then
+    die 75 "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  elif [[ "${LAST_STATE}" == 'unknown' ]]; then
+    warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
+  fi
+}
+
+probe_overlay_networking() {
+  local sockets
+  if ! sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>/dev/null); then
+    echo unknown
+  elif [[ -n "${sockets}" ]]; then
+    echo up
+  else
+    echo down
   fi
 }
 

@@ -65,3 +65,14 @@ test('a database that was deleted after the backup is deleted again only if noth
   expectExit(await forget(), 0, 'Delete database db1');
   expect(cluster.changes).toEqual(['DELETE /v1/databases/db1?force=true']);
 });
+
+test('a database that is newer than the recovery is not taken for one that the backup lists', async () => {
+  const { cluster, run, write } = await startHost();
+  write('plan-recovery/run/from-backup');
+  for (const instance of cluster.database.instances) instance.state = 'stopped';
+  cluster.database.created_at = '2100-01-01T00:00:00Z';
+  for (const option of ['--restore-database', '--delete-database']) {
+    expectExit(await run('re-add-host-1', '--apply', option, 'db1'), 0, 'Already done');
+  }
+  expect(cluster.changes).toEqual([]);
+});

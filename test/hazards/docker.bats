@@ -87,6 +87,14 @@ done
   recovered host-1 'Log in to host-2'
 }
 
+@test "overlay networking is checked again later, because the operator may have revived the Swarm by hand" {
+  world_before "${verify}"
+  rm -- "$(run_dir host-1)/${start##*/}.done"
+  fault 'ss *:7946' answer ''
+  refused 75 "Docker's overlay networking is down" "${verify}"
+  fails 75 "Docker's overlay networking is down" "${start}"
+}
+
 @test "phase 4 warns and continues if it cannot tell whether overlay networking is up" {
   world_before "${start}"
   fault 'ss *:7946' fail '1 Cannot open netlink socket'

@@ -63,6 +63,18 @@ assert_repointed() {
   assert_output 192.168.204.2
 }
 
+@test "a client host passes on the new address of the one before it" {
+  compile_variant two-clients "${three}" '.hosts += [range(1; 3)
+    | {id: "client-\(.)", addresses: ["192.168.104.1\(.)"], mode: "client", state: "returning"}]'
+  build_world two-clients
+  move_machine client-1 client-2
+  recovered host-1 'Log in to host-2' --fenced host-2,host-3
+  recovered host-2 'Log in to host-3'
+  recovered host-3 'Log in to'
+  recovered client-2 'run: bash recover.sh --moved client-1=192.168.204.11,client-2=192.168.204.12' \
+    --moved client-1=192.168.204.11 --host client-2 --address 192.168.204.12 --swarm-token-file /root/worker-token
+}
+
 @test "one disk returns at a new address to a Swarm that has stayed" {
   world_after "${start}"
   move_machine host-2

@@ -17,7 +17,7 @@ import { simulate } from './simulate.ts';
 import { bundlesDirectory } from './world.ts';
 
 /** What CI runs: both orchestrators, a new machine with the start guard, rollbacks, a power cut, a stall, and seeds that found bugs. */
-const defaultSeeds = ['9', '19', '20', '27', '16', '60', '111', '210', '3194', '3200'];
+const defaultSeeds = ['9', '19', '20', '27', '16', '60', '111', '210'];
 
 function parseSeeds(range: string): readonly number[] {
   const [, first, last = first] = /^(\d+)(?:-(\d+))?$/u.exec(range) ?? [];

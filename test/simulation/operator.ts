@@ -234,7 +234,7 @@ const fixes: readonly (readonly [RegExp, Reaction])[] = [
     },
   ],
   [
-    /Fix: if a primary still runs on (\S+), power that host off/u,
+    /Fix: if a primary still runs on (\S+), power its host off/u,
     (situation, hosts) => {
       for (const host of situation.operator.scenario.replica?.hosts ?? []) {
         if (hosts.split(',').includes(host))

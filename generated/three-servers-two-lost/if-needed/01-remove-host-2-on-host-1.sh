@@ -34,38 +34,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    2166   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2168   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2168   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2170   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   announce:  [rarely, if the cluster has kept its quorum]
 #     452   etcdctl put plan-recovery ...
 #   drop_membership:  [rarely, if --reattach is given]
-#    2313   docker service update --replicas 0 ... control-plane_host-2
-#    1885 ! etcdctl member remove <the member of host-2>
+#    2315   docker service update --replicas 0 ... control-plane_host-2
+#    1887 ! etcdctl member remove <the member of host-2>
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    1947   etcdctl put plan-recovery/restore/$database
+#    1949   etcdctl put plan-recovery/restore/$database
 #    1178   etcdctl put plan-recovery/removed/$database
-#    1831 ! etcdctl user delete instance-<instance>
-#    2123 ! docker service rm <service>  (each one of $database)
+#    1833 ! etcdctl user delete instance-<instance>
+#    2125 ! docker service rm <service>  (each one of $database)
 #    1416 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
 #    1396 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   remove_database_hosts:
-#    2166   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2168   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1810 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
-#    2097 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2106   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    2168   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2170   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1812 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
+#    2099 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2108   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
 #    1178   etcdctl put plan-recovery/removed/$database
 #   revoke_removed_logins:
-#    1831 ! etcdctl user delete instance-<instance>
+#    1833 ! etcdctl user delete instance-<instance>
 #   retire_service:
-#    2313   docker service update --replicas 0 ... control-plane_host-2
+#    2315   docker service update --replicas 0 ... control-plane_host-2
 #   remove_host_entry:
 #    1178   etcdctl put plan-recovery/removed/<database>
-#    1867   etcdctl del plan-recovery/retired/host-2
-#    1869 ! DELETE http://192.168.104.1:3000/v1/hosts/host-2
-#    1885 ! etcdctl member remove <the member of host-2>
+#    1869   etcdctl del plan-recovery/retired/host-2
+#    1871 ! DELETE http://192.168.104.1:3000/v1/hosts/host-2
+#    1887 ! etcdctl member remove <the member of host-2>
 #   record_retirement:  [rarely, if --retire is given]
-#    1901   etcdctl put plan-recovery/retired/host-2
+#    1903   etcdctl put plan-recovery/retired/host-2
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1420,7 +1420,9 @@ forget_instance_resources() {
 # Prints a database's state, absent or unknown.
 probe_database_state() {
   local database="$1"
-  get_databases | jq -nr --arg id "${database}" 'input | map(select(.id == $id).state)[0] // "absent"' 2>/dev/null \
+  local databases
+  databases=$(get_databases) \
+    && jq -r --arg id "${database}" 'map(select(.id == $id) | .state // "unknown")[0] // "absent"' <<<"${databases}" \
     || echo unknown
 }
 
@@ -1721,7 +1723,7 @@ wait_for_primaries() {
     probe_primaries "${database}" "${directory}/removal.json"; then
     hosts=$(<"${directory}/removed-hosts")
     die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
-      "if a primary still runs on ${hosts}, power that host off, so that its replica takes over. Then run this script again"
+      "if a primary still runs on ${hosts}, power its host off, so that its replica takes over. Then run this script again"
   fi
 }
 

@@ -1855,7 +1855,7 @@ wait_for_primaries() {
     probe_primaries "${database}" "${directory}/removal.json"; then
     hosts=$(<"${directory}/removed-hosts")
     die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
-      "if a primary still runs on ${hosts}, power that host off, so that its replica takes over. Then run this script again"
+      "if a primary still runs on ${hosts}, power its host off, so that its replica takes over. Then run this script again"
   fi
 }
 

@@ -106,6 +106,8 @@ forget_instance_resources() {
 # Prints a database's state, absent or unknown.
 probe_database_state() {
   local database="$1"
-  get_databases | jq -nr --arg id "${database}" 'input | map(select(.id == $id).state)[0] // "absent"' 2>/dev/null \
+  local databases
+  databases=$(get_databases) \
+    && jq -r --arg id "${database}" 'map(select(.id == $id) | .state // "unknown")[0] // "absent"' <<<"${databases}" \
     || echo unknown
 }
