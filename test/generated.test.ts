@@ -6,7 +6,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSyn
 import { homedir, hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, describe, expect, test, vi } from 'vitest';
 import { which } from 'zx/core';
 import { readCalls } from '../compiler/bash/calls.ts';
 import { findReferences, parseFunctions } from '../compiler/bash/functions.ts';
@@ -115,7 +115,6 @@ const pinnedShellcheck = (version: string) =>
 
 test('ShellCheck finds nothing in any function, short of its slow data flow analysis', async () => {
   vi.stubEnv('SHELLCHECK_OPTS', '--extended-analysis=false');
-  onTestFinished(() => void vi.unstubAllEnvs());
   const others = everyScript
     .filter(
       ({ path, text }) =>

@@ -6,7 +6,11 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 scope="${1:---quick}"
 case "${scope}" in
-  --quick) units=(--tagsFilter '!slow') scripts=(--filter-tags quick) ;;
+  --quick)
+    # vitest would load a file only to skip it, and the slow ones compile bundles as they load.
+    mapfile -t slow_files < <(grep -rlx --include='*.test.ts' '// @module-tag slow' test || true)
+    units=(--tagsFilter '!slow' "${slow_files[@]/#/--exclude=}") scripts=(--filter-tags quick)
+    ;;
   --ci) units=(--tagsFilter '!exhaustive') scripts=(--filter-tags '!exhaustive') installs=() ;;
   --all) units=() scripts=() installs=(--every-node) ;;
   *)
@@ -45,13 +49,8 @@ else
   count 0 1
 fi
 
-if [[ "${scope}" != '--quick' ]]; then
-  announce 'the package'
-  bash test/install.sh "${installs[@]}" | tee .cache/install.out || true
-  package=$(sed -nE 's/^install: ([0-9]+) passed, ([0-9]+) failed$/\1 \2/p' .cache/install.out)
-  package=${package:-0 1}
-  count "${package% *}" "${package#* }"
-fi
+# Installing keeps only one processor busy, so it runs beside the scripts.
+if [[ "${scope}" != '--quick' ]]; then bash test/install.sh "${installs[@]}" >.cache/install.out 2>&1 & fi
 
 announce 'scripts in a fake world'
 bash test/scripts/run.sh "${scripts[@]}" | tee .cache/bats.tap || true
@@ -66,6 +65,15 @@ else
 fi
 # teardown_suite fails on a change that no script lists. It is not among the planned tests.
 if grep -q '^not ok .* teardown_suite' .cache/bats.tap; then count 0 1; else count 1 0; fi
+
+if [[ "${scope}" != '--quick' ]]; then
+  announce 'the package'
+  wait
+  cat .cache/install.out
+  package=$(sed -nE 's/^install: ([0-9]+) passed, ([0-9]+) failed$/\1 \2/p' .cache/install.out)
+  package=${package:-0 1}
+  count "${package% *}" "${package#* }"
+fi
 
 if [[ "${scope}" == '--all' ]]; then
   announce 'declared changes that no test makes'

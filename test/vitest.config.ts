@@ -7,6 +7,10 @@ export default defineConfig({
     include: ['test/{browser,compiler,conventions,databases}/**/*.test.ts', 'test/*.test.ts'],
     // `npm test` leaves out what is slow, and CI what is exhaustive. `npm run test:all` runs both.
     tags: [{ name: 'slow' }, { name: 'exhaustive' }],
+    globalSetup: 'test/tools/temporary-directory.ts',
+    // Files share the modules that a worker has loaded, and with them the parsed bash library.
+    isolate: false,
+    unstubEnvs: true,
     // vitest leaves one processor to the person at the keyboard; nobody waits for another window here.
     maxWorkers: '100%',
     // A machine that does other things at the same time makes no test fail.

@@ -2,7 +2,7 @@
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { checkSyntax } from '../../../compiler/check/bash.ts';
 import { checkScripts } from '../../../compiler/check/check.ts';
 import { resolveShellcheck } from '../../../compiler/check/find-shellcheck.ts';
@@ -36,7 +36,6 @@ function onlyOnPath(commands: Readonly<Record<string, string>>): void {
   }
   vi.stubEnv('PATH', path);
 }
-afterEach(() => vi.unstubAllEnvs());
 
 test('the syntax check is skipped with the old bash of macOS, and the result says so', async () => {
   onlyOnPath({
@@ -146,7 +145,6 @@ describe('a ShellCheck chosen by the user', () => {
     expect((await lintScripts(folder, ['good.sh'], { given: 'shellcheck-7.8' })).linter.found).toBe(
       true,
     );
-    vi.unstubAllEnvs();
   });
 
   test.each<readonly [string, () => string, RegExp]>([

@@ -17,10 +17,7 @@ beforeAll(() => {
   writeFileSync(join(place, 'i.json'), inventoryText({ servers: ['alive', 'lost', 'lost'] }));
 }, 60_000);
 afterAll(() => rmSync(place, { recursive: true }));
-afterEach(() => {
-  vi.useRealTimers();
-  vi.unstubAllEnvs();
-});
+afterEach(() => void vi.useRealTimers());
 
 /** A text with a name for the sequence that clears the rest of a line. */
 const plainly = (text: string) => text.replaceAll('\u001b[K', '<K>');

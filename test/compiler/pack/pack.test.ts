@@ -18,7 +18,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { afterAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { type Contents, emitBundle, withTools } from '../../../compiler/bundle/bundle.ts';
 import { deliverBundle } from '../../../compiler/bundle/deliver.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
@@ -483,7 +483,6 @@ describe('signatures', () => {
   test('an ssh-keygen that is killed has not checked the signature', () => {
     writeFileSync(join(place, 'ssh-keygen'), '#!/bin/sh\nkill -KILL $$\n', { mode: 0o755 });
     vi.stubEnv('PATH', place);
-    onTestFinished(() => void vi.unstubAllEnvs());
     expect(checkSignature('', 'no signature', signer)).toEqual({
       valid: false,
       ran: false,

@@ -1,10 +1,9 @@
 // ELF files for tests: as much of one as is read, for a machine that this one is not.
 
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { afterAll } from 'vitest';
 
 const machineOf = { amd64: 62, arm64: 183, riscv64: 243 } as const;
 
@@ -53,12 +52,9 @@ export function program(
   return body;
 }
 
-const place = mkdtempSync(join(tmpdir(), 'plan-tools-test-'));
-afterAll(() => rmSync(place, { recursive: true, force: true }));
-
-/** A directory with these files, for the tests of one file. */
+/** Creates a temporary directory with these files. */
 export function directoryOf(files: Readonly<Record<string, string | Uint8Array>>): string {
-  const root = mkdtempSync(join(place, 'root-'));
+  const root = mkdtempSync(join(tmpdir(), 'plan-tools-'));
   for (const [path, bytes] of Object.entries(files)) {
     mkdirSync(dirname(join(root, path)), { recursive: true });
     writeFileSync(join(root, path), bytes, { mode: 0o755 });
