@@ -5,11 +5,11 @@ import { builtFile, precompileTemplates } from './render.ts';
 import { loadTemplates } from './templates.ts';
 
 const templates = loadTemplates();
-const { script, start, recover, recoverAny, setUp, triage, watch } = templates;
+const { script, preamble, recover, recoverAny, setUp, triage, watch } = templates;
 const { alerts, runbook, choice, review, runbookPage } = templates;
 const bash = [
   script,
-  start,
+  preamble,
   recover,
   recoverAny,
   setUp,

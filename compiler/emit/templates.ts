@@ -3,6 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
 import type { Role } from '../plan/ir.ts';
+import { actions } from '../plan/names.ts';
 
 export type Templates = ReturnType<typeof loadTemplates>;
 
@@ -18,9 +19,9 @@ export function loadTemplates() {
       .filter((path) => path.endsWith('.sh'))
       .map(read)
       .join('\n');
-  const scripts = listFiles('scripts/').map((name) => [
-    name.replace(/\.sh\.hbs$/u, ''),
-    read(`scripts/${name}`),
+  const scripts = Object.entries(actions).map(([role, action]) => [
+    role,
+    read(`scripts/${action}.sh.hbs`),
   ]);
   return {
     /** The header and main section of each kind of script. */
@@ -28,7 +29,7 @@ export function loadTemplates() {
     /** The layout of a script. */
     script: read('script.sh.hbs'),
     /** The first lines of every script, which restart it in a clean environment. */
-    start: read('start.sh.hbs'),
+    preamble: read('preamble.sh.hbs'),
     runtime: read('runtime.sh').trimEnd(),
     /** The functions that scripts can call, for each orchestrator. */
     library: {

@@ -6,8 +6,8 @@ import type { Script } from './ir.ts';
 /** The properties that determine a script's path. */
 type Named = Pick<Script, 'role' | 'host' | 'subject' | 'when' | 'order'>;
 
-/** The verb in a script's file name. */
-const verbs: Readonly<Record<Script['role'], string>> = {
+/** Names a script and its template. Some roles differ, because plan.json has to keep them. */
+export const actions: Readonly<Record<Script['role'], string>> = {
   prepare: 'prepare',
   restore: 'restore',
   rewrite: 'rewrite',
@@ -43,7 +43,7 @@ const folders: Readonly<Record<Script['when'], string>> = {
  */
 function getScriptName({ role, host, subject }: Named): string {
   const about = subject === host && role !== 're-add' ? '' : `-${subject}`;
-  return `${verbs[role]}${about}-on-${host}`;
+  return `${actions[role]}${about}-on-${host}`;
 }
 
 /**

@@ -57,7 +57,7 @@ export function resolveDependencies(library: string, template: string, view: obj
 
 /**
  * Renders a script that has no runtime and runs on any host, such as recover.sh. The template places
- * `{{start}}`, `{{constants}}` and `{{functions}}`, and declares its options in its header.
+ * `{{preamble}}`, `{{constants}}` and `{{functions}}`, and declares its options in its header.
  */
 export function renderStandalone(
   plan: Plan,
@@ -66,8 +66,8 @@ export function renderStandalone(
   extra: { readonly view?: object; readonly constants?: Constants; readonly library?: string } = {},
 ): string {
   const { planView } = createViewBuilder(plan);
-  const start = render(templates.start, planView).trimEnd();
-  const view = { ...planView, ...extra.view, start, constants: '', functions: '' };
+  const preamble = render(templates.preamble, planView).trimEnd();
+  const view = { ...planView, ...extra.view, preamble, constants: '', functions: '' };
   const library = `${extra.library ?? ''}${librarySeparator}${templates.library[plan.cluster.orchestrator]}`;
   const { functions, variables } = resolveDependencies(library, template, view);
   const constants = {

@@ -26,7 +26,7 @@ export function createScriptEmitter(
   const { runtime } = templates;
   const library = templates.library[plan.cluster.orchestrator];
   const planConstants = getPlanConstants(plan);
-  const start = render(templates.start, planView).trimEnd();
+  const preamble = render(templates.preamble, planView).trimEnd();
   const commonOptions = getOptionSyntax(templates.script);
 
   return (script) => {
@@ -50,7 +50,7 @@ export function createScriptEmitter(
       ...view,
       ...parts,
       changes: changesMarker,
-      start,
+      preamble,
       constants: declareConstants(constants, variables),
       functions,
       runtime,
