@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs plan in every documented way, starting from a fresh clone, and runs the commands from the README
-# and the runbook. Then runs it as another user from a read-only directory, with --every-node on Node 20 to 24.
+# Installs plan from a fresh clone, and runs the commands from the README and the runbook. Then runs it as another
+# user from a read-only directory. --all also installs it from a git URL, and runs it on Node 20 to 24.
 # The last line is: install: N passed, N failed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -92,7 +92,6 @@ install_documented() {
 }
 prefix="${workdir}/a read-only place"
 check 'README: install from a package, then use it' install_documented "${prefix}" '.*npm pack'
-check 'README: install from a git URL, then use it' install_documented "${workdir}/from-git" 'git\+'
 package=$(echo "${workdir}"/clone/*.tgz)
 
 contents() {
@@ -151,7 +150,8 @@ on_node() { # VERSION
     --shellcheck ./lint --strict
   diff -r "${home}/node $1" generated/three-servers-two-lost
 }
-if [[ "${1:-}" == --every-node ]]; then
+if [[ "${1:-}" == --all ]]; then
+  check 'README: install from a git URL, then use it' install_documented "${workdir}/from-git" 'git\+'
   for release in 20.19.0 22 24; do
     check "the same on Node ${release}" on_node "${release}"
   done

@@ -5,14 +5,18 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 scope="${1:---quick}"
+checks=(types lint unused golden)
 case "${scope}" in
   --quick)
     # vitest would load a file only to skip it, and the slow ones compile bundles as they load.
     mapfile -t slow_files < <(grep -rlx --include='*.test.ts' '// @module-tag slow' test || true)
     units=(--tagsFilter '!slow' "${slow_files[@]/#/--exclude=}") scripts=(--filter-tags quick)
     ;;
-  --ci) units=(--tagsFilter '!exhaustive') scripts=(--filter-tags '!exhaustive') installs=() ;;
-  --all) units=() scripts=() installs=(--every-node) ;;
+  --ci) units=(--tagsFilter '!exhaustive') scripts=(--filter-tags '!exhaustive') installs=() checks+=(bash) ;;
+  --all)
+    units=() scripts=() installs=(--all) checks+=(bash)
+    export PLAN_FUZZ="${PLAN_FUZZ:-150}"
+    ;;
   *)
     echo 'usage: npm test [-- --ci | --all]' >&2
     exit 2
@@ -31,7 +35,7 @@ count() { # PASSED FAILED
   failed=$((failed + $2))
 }
 
-for part in types lint unused golden; do
+for part in "${checks[@]}"; do
   announce "check: ${part}"
   if npm run --silent "check:${part}"; then count 1 0; else count 0 1; fi
 done
@@ -77,7 +81,7 @@ fi
 
 if [[ "${scope}" == '--all' ]]; then
   announce 'declared changes that no test makes'
-  if npx tsx test/changes/check.ts --unmatched; then count 1 0; else count 0 1; fi
+  if test/tools/tsx test/changes/check.ts --unmatched; then count 1 0; else count 0 1; fi
 fi
 
 announce finished

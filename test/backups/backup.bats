@@ -34,12 +34,13 @@ load case
 }
 
 @test "years of backups do not fill the log, and the lines of recoveries stay" {
-  local log="${DATA}/plan-recovery/log" line='2026-01-01 00:00:00+0000  %s-on-host-1.sh  exit status 0\n'
+  local log="${DATA}/plan-recovery/log"
+  line_of() { echo "2026-01-01 00:00:00+0000  $1-on-host-1.sh  exit status 0"; }
   mkdir "${log%/*}"
-  printf "${line}" 02-restore >"${log}"
-  yes "$(printf "${line}" snapshot)" | head -n 80000 >>"${log}"
+  line_of 02-restore >"${log}"
+  yes "$(line_of snapshot)" | head -n 80000 >>"${log}"
   back_up
-  assert_equal "$(head -n 1 "${log}")" "$(printf "${line}" 02-restore)"
+  assert_equal "$(head -n 1 "${log}")" "$(line_of 02-restore)"
   assert [ "$(wc -l <"${log}")" -lt 1100 ]
   assert [ "$(wc -l <"${log}.1")" -gt 80000 ]
 }

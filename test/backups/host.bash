@@ -13,7 +13,7 @@ compile_bundle() {
   jq --arg work "${WORK}" --arg data "${DATA}" '.recovery.tools.directory = "\($work)/tools"
     | .swarm.dockerSocket = "\($work)/docker.sock" | .hosts[].dataDirectory = $data | '"${filter}" \
     generated/three-servers-two-lost/inventory.json >"${WORK}/${name}.json"
-  node_modules/.bin/tsx compiler/cli.ts compile "${WORK}/${name}.json" --out "${WORK}/${name}" --no-lint >/dev/null
+  test/tools/tsx compiler/cli.ts compile "${WORK}/${name}.json" --out "${WORK}/${name}" --no-lint >/dev/null
 }
 
 create_certificates() (

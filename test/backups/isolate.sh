@@ -6,7 +6,7 @@ if ! type age rsync rclone >/dev/null 2>&1; then
   apt-get update -qq
   apt-get install -y -qq --no-install-recommends age rsync rclone >/dev/null
 fi
-ETCD_TOOLS=$(npx tsx test/tools/build.ts)
+ETCD_TOOLS=$(test/tools/tsx test/tools/build.ts)
 WORK=$(mktemp -d)
 export ETCD_TOOLS WORK
 trap 'rm -rf --one-file-system -- "${WORK:?}"' EXIT

@@ -48,7 +48,7 @@ repack() (
 
 # bats test_tags=exhaustive
 @test "the key can come from a pipe, and the archive can be compressed before or after it was encrypted" {
-  local dry_run=(01-prepare-on-host-1.sh --fenced host-2,host-3 --from "${bad}")
+  local dry_run=(01-prepare-on-host-1.sh --fenced 'host-2,host-3' --from "${bad}")
   BUNDLE=encrypted back_up
   ctl snapshot save "${WORK}/site/bare.db"
   stop_control_plane
@@ -87,7 +87,7 @@ repack() (
   ctl put /later 1
   ctl defrag # commits it
   stop_control_plane
-  corrupt "${log}" 'created after the backup'
+  corrupt "${log[0]}" 'created after the backup'
   expect 78 'Database file: revision 6, intact' 01-prepare-on-host-1.sh --apply --fenced host-2,host-3
   eval "restores ${lines[-1]#*--from }"
   assert_equal "$(ctl get --print-value-only /databases/db2)" 'created after the backup'
@@ -97,7 +97,8 @@ repack() (
   ctl put /big < <(head -c 500000 /dev/zero)
   BUNDLE=encrypted back_up
   stop_control_plane
-  local copy=("${WORK}"/remote/acme/*.age)
+  local copy
+  copy=$(echo "${WORK}"/remote/acme/*.age)
   refuses 64 'add --identity' "${copy}"
   refuses 64 'not found' "${copy}" --identity "${WORK}/none"
   refuses 78 'no identity matched' "${copy}" --identity "${WORK}/wrong-key"

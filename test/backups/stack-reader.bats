@@ -10,6 +10,7 @@ teardown() { :; }
 assert_read_like_yaml() {
   local file="${BATS_TEST_TMPDIR}/stack.yaml"
   cat >"${file}"
+  # shellcheck disable=SC2094  # both only read it
   node --input-type=module -e '
     import { readFileSync } from "node:fs";
     import { parse } from "yaml";

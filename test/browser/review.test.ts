@@ -108,7 +108,7 @@ test.each([
   }
 });
 
-test('it is accessible with code open', async () => {
+test('it is accessible with code open', { tags: ['exhaustive'] }, async () => {
   const page = await open(three);
   await page
     .getByRole('link', { name: /^docker kill/u })

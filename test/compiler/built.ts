@@ -29,12 +29,7 @@ export interface Built {
 }
 
 /** A run is too short to pay for optimized code, which would take a third of the tests' processor time. */
-const nodeOptions = [
-  '--no-opt',
-  '--sparkplug',
-  '--min-semi-space-size=32',
-  '--max-semi-space-size=64',
-];
+export const nodeOptions = ['--no-opt', '--min-semi-space-size=32', '--max-semi-space-size=64'];
 
 /** Builds the program. Throws what the bundler reports. */
 export function built(): Built {

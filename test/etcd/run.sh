@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-tools=$(npx tsx test/tools/build.ts)
+tools=$(test/tools/tsx test/tools/build.ts)
 work=$(mktemp -d)
 machine=''
 
@@ -23,7 +23,7 @@ compile_bundle() {
     | .swarm = {dockerSocket: "\($work)/docker.sock", stackFile: "\($work)/stack.yaml"}
     | .hosts[].dataDirectory = "\($work)/hosts/host 1" | '"${filter}" \
     generated/three-servers-two-lost/inventory.json >"${work}/${name}.json"
-  npx tsx compiler/cli.ts compile "${work}/${name}.json" --out "${work}/${name}" --no-lint >/dev/null
+  test/tools/tsx compiler/cli.ts compile "${work}/${name}.json" --out "${work}/${name}" --no-lint >/dev/null
 }
 
 compile_bundle bundle '.hosts[0].addresses += ["203.0.113.1"]' # a public address, which the machine cannot bind

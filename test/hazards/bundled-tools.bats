@@ -10,7 +10,7 @@ setup_file() {
     printf '# %s\n' "${name}" >>"${tools}/${name}"
   done
   cp -- "${WORLD_SUITE}/tools/"{age,jq} "${tools}/"
-  npx tsx "${TEST_HOME}/scripts/with-tools.ts" "${GENERATED}/${three}" "${tools}" \
+  "${TEST_HOME}/tools/tsx" "${TEST_HOME}/scripts/with-tools.ts" "${GENERATED}/${three}" "${tools}" \
     "${BATS_FILE_TMPDIR}/bundles/${three}"
   # Only scripts with bundled tools call uname.
   printf '#!/bin/sh\necho x86_64\n' >"${WORLD_SUITE}/bin/uname"

@@ -7,7 +7,7 @@ if [[ -z "${WORK_DIR:-}" ]]; then
   bash test/packages.sh .cache/prometheus bookworm prometheus prometheus-node-exporter
   WORK_DIR=$(mktemp -d)
   export WORK_DIR
-  node_modules/.bin/tsx test/monitoring/emit.ts "${WORK_DIR}"
+  test/tools/tsx test/monitoring/emit.ts "${WORK_DIR}"
   status=0
   space=(unshare --net --pid --fork --kill-child --mount-proc)
   ((EUID == 0)) || space+=(--map-root-user)

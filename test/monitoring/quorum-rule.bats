@@ -3,7 +3,7 @@
 
 setup_file() {
   cd "${BATS_TEST_DIRNAME}/../.."
-  node_modules/.bin/tsx test/monitoring/emit.ts "${BATS_FILE_TMPDIR}"
+  test/tools/tsx test/monitoring/emit.ts "${BATS_FILE_TMPDIR}"
 }
 
 setup() {

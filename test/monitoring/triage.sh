@@ -4,11 +4,11 @@
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit
 if [[ "${1:-}" != '--inside' ]]; then
-  TOOLS=$(npx tsx test/tools/build.ts)
+  TOOLS=$(test/tools/tsx test/tools/build.ts)
   WORK_DIR=$(mktemp -d)
   export TOOLS WORK_DIR
   trap 'rm -rf -- "${WORK_DIR}"' EXIT
-  node_modules/.bin/tsx test/monitoring/emit.ts "${WORK_DIR}" || exit
+  test/tools/tsx test/monitoring/emit.ts "${WORK_DIR}" || exit
   unshare --mount --net --pid --fork --kill-child --mount-proc bash "${BASH_SOURCE[0]}" --inside
   exit
 fi
@@ -43,7 +43,7 @@ expect_json() {
 }
 
 expect_valid_evidence() {
-  check 'matches the schema' grep -q 'as the schema says' <(node_modules/.bin/tsx test/scripts/evidence.ts "${stdout}")
+  check 'matches the schema' grep -q 'as the schema says' <(test/tools/tsx test/scripts/evidence.ts "${stdout}")
 }
 
 # shellcheck source=test/monitoring/cluster.bash

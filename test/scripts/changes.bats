@@ -43,12 +43,13 @@ load case
   mkdir "${recorded}"
   mv -- "${WORLD_SUITE}/changes/${digest}".* "${recorded}"
   cd "${TEST_HOME}/.."
-  run node --import tsx test/changes/check.ts "${recorded}"
+  run test/tools/tsx test/changes/check.ts "${recorded}"
   assert_failure
   assert_line '02-restore-on-host-1.sh does not list:  # Change: docker service scale control-plane_host-3=0'
   assert_line '02-restore-on-host-1.sh does not list:  # Change: write /etc/planted'
 }
 
+# bats test_tags=exhaustive
 @test "the changes of a backup with retention, encryption and off-host copies are listed" {
   local recipient
   recipient=$(age-keygen 2>/dev/null | age-keygen -y)
@@ -65,6 +66,7 @@ load case
   assert_ran ' rclone copy .* vault:acme/$'
 }
 
+# bats test_tags=exhaustive
 @test "the rehearsal's download of the off-host copy is listed" {
   compile_variant rsync-only "${three}" '.before = {rsync: "backup@vault:acme/"}'
   WORLD_INTACT=yes build_world rsync-only
@@ -99,6 +101,7 @@ back_up_and_lose() {
   assert [ -s "${config}" ]
 }
 
+# bats test_tags=exhaustive
 @test "the stack file that a new machine gets from an exported stack is listed" {
   local stack_file="${WORLD}/disk/host-1/root/stack.yaml"
   compile_variant named-stack "${three}" '.swarm.stackFile = "/root/stack.yaml"'

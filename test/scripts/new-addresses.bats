@@ -63,6 +63,7 @@ assert_repointed() {
   assert_output 192.168.204.2
 }
 
+# bats test_tags=exhaustive
 @test "a client host passes on the new address of the one before it" {
   compile_variant two-clients "${three}" '.hosts += [range(1; 3)
     | {id: "client-\(.)", addresses: ["192.168.104.1\(.)"], mode: "client", state: "returning"}]'

@@ -3,7 +3,7 @@
 
 setup_file() {
   cd "${BATS_TEST_DIRNAME}/../.."
-  node_modules/.bin/tsx compiler/cli.ts compile generated/three-servers-two-lost/inventory.json \
+  test/tools/tsx compiler/cli.ts compile generated/three-servers-two-lost/inventory.json \
     --out "${BATS_FILE_TMPDIR}/bundle" --no-lint
 }
 
@@ -16,6 +16,7 @@ setup() {
 
 # sum_again: as a person would who wants to hide a change.
 sum_again() {
+  # shellcheck disable=SC2094  # find leaves it out
   (cd "${bundle}" && find . -type f ! -name SHA256SUMS -printf '%P\n' | sort | xargs sha256sum >SHA256SUMS)
 }
 

@@ -52,7 +52,7 @@ compile_variant() (
   if [[ -d "${GENERATED}/${name}" ]]; then return 0; fi
   cd "${TEST_HOME}/.." || return
   jq "${filter}" "generated/${example}/inventory.json" >"${BATS_TEST_TMPDIR}/inventory.json"
-  node --import tsx compiler/cli.ts compile "${BATS_TEST_TMPDIR}/inventory.json" --out "${GENERATED}/${name}" --no-lint
+  test/tools/tsx compiler/cli.ts compile "${BATS_TEST_TMPDIR}/inventory.json" --out "${GENERATED}/${name}" --no-lint
 )
 
 # cache_world COMMAND... runs the command once per test run. Later callers get a copy of the resulting world.

@@ -16,8 +16,8 @@ import { createScenario } from './scenario.ts';
 import { simulate } from './simulate.ts';
 import { bundlesDirectory } from './world.ts';
 
-/** What CI runs: both orchestrators, a new machine with the start guard, rollbacks, a power cut, a stall, and seeds that found bugs. */
-const defaultSeeds = ['9', '19', '20', '27', '16', '60', '111', '210'];
+/** What CI runs: a quorum that returns, one that is kept on systemd, a stale backup, and a new machine. */
+const defaultSeeds = ['19', '27', '16', '210'];
 
 function parseSeeds(range: string): readonly number[] {
   const [, first, last = first] = /^(\d+)(?:-(\d+))?$/u.exec(range) ?? [];

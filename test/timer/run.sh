@@ -8,7 +8,7 @@ if ! type -P systemd-nspawn >/dev/null; then
   apt-get update -qq
   apt-get install -y -qq --no-install-recommends systemd-container >/dev/null
 fi
-ETCD_TOOLS=$(npx tsx test/tools/build.ts)
+ETCD_TOOLS=$(test/tools/tsx test/tools/build.ts)
 ETCD_TOOLS=$(realpath -- "${ETCD_TOOLS}")
 machine=$(mktemp -d)
 WORK="${machine}/share"

@@ -19,7 +19,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type Built, built } from '../built.ts';
+import { type Built, built, nodeOptions } from '../built.ts';
 import { inventoryText, type World } from '../inventories.ts';
 
 let place = '';
@@ -39,7 +39,7 @@ afterAll(() => rmSync(place, { recursive: true }));
 /** A command line of bash, in which "$@" is plan. */
 function shell(script: string) {
   const began = performance.now();
-  const ran = spawnSync('bash', ['-c', script, '_', process.execPath, cli], {
+  const ran = spawnSync('bash', ['-c', script, '_', process.execPath, ...nodeOptions, cli], {
     cwd: place,
     encoding: 'utf8',
     timeout: 60_000,
@@ -177,7 +177,7 @@ test.each<readonly [string, string, string]>([
   );
   // The test runner's larger young generation would count towards the peak.
   const { stderr, stdout } = shell(
-    `unset NODE_OPTIONS; { time -p "$1" --require ./peak.cjs "$2" validate rubbish.json; } 2>&1 >/dev/null | tee said.txt >&2; cat peak.txt`,
+    `unset NODE_OPTIONS; { time -p "$1" --require ./peak.cjs "\${*: -1}" validate rubbish.json; } 2>&1 >/dev/null | tee said.txt >&2; cat peak.txt`,
   );
   const [kib = 0] = stdout.split(' ').map(Number);
   const [, user = 0, system = 0] =

@@ -154,7 +154,9 @@ describe('quorum', () => {
     expect(ran.status).toBe(0);
   });
 
-  test('5 servers, 2 lost: a warning, because one of the others may have no vote yet', () => {
+  test('5 servers, 2 lost: a warning, because one of the others may have no vote yet', {
+    tags: ['exhaustive'],
+  }, () => {
     const file = inventory('five', { servers: ['alive', 'alive', 'alive', 'lost', 'lost'] });
     const out = join(place, 'five');
     const ran = plan(['compile', file, '--out', out, '--no-lint']);

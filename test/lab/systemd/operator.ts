@@ -49,7 +49,7 @@ export async function compileBundle(cluster: SystemdCluster): Promise<void> {
   await writeFile(file, JSON.stringify(inventory));
   const cwd = fileURLToPath(new URL('../../../', import.meta.url));
   const options = ['--no-lint', '--out', bundleOf(cluster)];
-  await $({ cwd, quiet: true })`npx tsx compiler/cli.ts compile ${file} ${options}`;
+  await $({ cwd, quiet: true })`test/tools/tsx compiler/cli.ts compile ${file} ${options}`;
   for (const host of cluster.hosts) await copyBundle(cluster, host);
 }
 

@@ -9,7 +9,7 @@ record_change() {
     digest=$(sha1sum <"${script}")
     digest="${digest%% *}"
     if [[ ! -e "${directory}/${digest}.sh" ]]; then
-      cp -- "${script}" "${directory}/draft.${SRANDOM}.${digest}" && mv -- "$_" "${directory}/${digest}.sh"
+      cp -- "${script}" "${directory}/draft.${SRANDOM}.${digest}" && mv -- "${_}" "${directory}/${digest}.sh"
     fi
     printf '%s\n' "${digest}" 1<>"${note}"
   fi
