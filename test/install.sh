@@ -92,6 +92,9 @@ install_documented() {
 }
 prefix="${workdir}/a read-only place"
 check 'README: install from a package, then use it' install_documented "${prefix}" '.*npm pack'
+if [[ "${1:-}" == --all ]]; then
+  check 'README: install from a git URL, then use it' install_documented "${workdir}/from-git" 'git\+'
+fi
 package=$(echo "${workdir}"/clone/*.tgz)
 
 contents() {
@@ -151,7 +154,6 @@ on_node() { # VERSION
   diff -r "${home}/node $1" generated/three-servers-two-lost
 }
 if [[ "${1:-}" == --all ]]; then
-  check 'README: install from a git URL, then use it' install_documented "${workdir}/from-git" 'git\+'
   for release in 20.19.0 22 24; do
     check "the same on Node ${release}" on_node "${release}"
   done

@@ -8,9 +8,10 @@ scope="${1:---quick}"
 checks=(types lint unused golden)
 case "${scope}" in
   --quick)
-    # vitest would load a file only to skip it, and the slow ones compile bundles as they load.
+    # vitest and bats would load every file only to skip most, and some compile bundles as they load.
     mapfile -t slow_files < <(grep -rlx --include='*.test.ts' '// @module-tag slow' test || true)
-    units=(--tagsFilter '!slow' "${slow_files[@]/#/--exclude=}") scripts=(--filter-tags quick)
+    mapfile -t quick_files < <(grep -lw quick test/{scripts,hazards,monitoring}/*.bats || true)
+    units=(--tagsFilter '!slow' "${slow_files[@]/#/--exclude=}") scripts=(--filter-tags quick "${quick_files[@]}")
     ;;
   --ci) units=(--tagsFilter '!exhaustive') scripts=(--filter-tags '!exhaustive') installs=() checks+=(bash) ;;
   --all)
