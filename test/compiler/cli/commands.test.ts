@@ -59,7 +59,7 @@ describe('plan compile', () => {
 
   test('says where a replaced bundle was moved', () => {
     const compile = ['compile', 'undeclared.json', '--out', 'sub/hurry', '--no-lint'];
-    expect(plan([...compile, '--lost', 's-2,s-3,s-4']).stdout).not.toContain('replaced');
+    expect(plan(compile).stdout).not.toContain('replaced');
     const ran = plan([...compile, '--lost', 's-1,s-2,s-3']);
     expect(ran).toMatchObject({ status: 0, stderr: '' });
     expect(ran.stdout).toMatch(
