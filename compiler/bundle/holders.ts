@@ -1,4 +1,4 @@
-// Decides which files of a bundle go into the archive of which host. functions/bundle.sh applies the same rule.
+// Decides which files of a bundle go into the archive of which host. bundle.sh applies the same rule.
 
 import type { ScriptHosts } from './detect.ts';
 

@@ -4,11 +4,11 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
 import type { Role } from '../plan/ir.ts';
 import { actions } from '../plan/names.ts';
+import { loadSubjects } from './library.ts';
 
 export type Templates = ReturnType<typeof loadTemplates>;
 
 const folder = new URL('templates/', packageRoot);
-const sharedFunctions = ['functions/', 'functions/backups/', 'functions/databases/'];
 
 export function loadTemplates() {
   const read = (name: string) => readFileSync(new URL(name, folder), 'utf8');
@@ -19,6 +19,7 @@ export function loadTemplates() {
       .filter((path) => path.endsWith('.sh'))
       .map(read)
       .join('\n');
+  const subjects = loadSubjects();
   const scripts = Object.entries(actions).map(([role, action]) => [
     role,
     read(`scripts/${action}.sh.hbs`),
@@ -33,8 +34,8 @@ export function loadTemplates() {
     runtime: read('runtime.sh').trimEnd(),
     /** The functions that scripts can call, for each orchestrator. */
     library: {
-      swarm: readBash(...sharedFunctions, 'functions/swarm/'),
-      systemd: readBash(...sharedFunctions, 'functions/systemd/'),
+      swarm: subjects.map(({ bash }) => bash.swarm).join('\n'),
+      systemd: subjects.map(({ bash }) => bash.systemd).join('\n'),
     },
     recover: read('recover.sh.hbs'),
     recoverAny: read('recover-any.sh.hbs'),

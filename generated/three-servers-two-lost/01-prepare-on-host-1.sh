@@ -26,44 +26,44 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   prepare_snapshot:
-#    1416   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]
-#    1421   etcdctl snapshot save $RUN_DIR/saving.db  [if no backup is restored]
+#    2975   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]
+#    2980   etcdctl snapshot save $RUN_DIR/saving.db  [if no backup is restored]
 #   stage_restored_data:
-#    1258   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
-#     463   {chown,chmod,chcon} ... $RUN_DIR/half
+#    2962   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
+#     317   {chown,chmod,chcon} ... $RUN_DIR/half
 #   revive_swarm:  [if the Swarm has no leader]
-#    2779   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
-#    2761 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
+#    2554   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
+#    2536 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
 #   leave_swarm:  [rarely, if this host has moved]
-#    2545 ! docker swarm leave --force  (stops all of that Swarm's containers here)
+#    1336 ! docker swarm leave --force  (stops all of that Swarm's containers here)
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
-#    3294   docker pull <image>  [if the image is not on this machine]
-#    2310   write <path>  (each other file of the backup that is missing here)
-#    3271 ! docker swarm init --advertise-addr <address>
-#    3277   docker node update --availability drain <node>
-#    3279   docker stack deploy --resolve-image never --compose-file - control-plane
-#    2506   docker service scale <service>=0
-#    2580   docker service update ... --constraint-add node.id==<node> control-plane_host-1
-#    2583 ! docker node demote <old node>
-#    2585 ! docker node rm --force <old node>
+#    2936   docker pull <image>  [if the image is not on this machine]
+#    2329   write <path>  (each other file of the backup that is missing here)
+#    2913 ! docker swarm init --advertise-addr <address>
+#    2919   docker node update --availability drain <node>
+#    2921   docker stack deploy --resolve-image never --compose-file - control-plane
+#    1257   docker service scale <service>=0
+#    1371   docker service update ... --constraint-add node.id==<node> control-plane_host-1
+#    1374 ! docker node demote <old node>
+#    1376 ! docker node rm --force <old node>
 #   stop_old_member:
-#    2903   docker service scale control-plane_host-1=0
-#    2925   docker kill <container>  (of control-plane_host-1)
-#    1416   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
-#    1421   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
+#    1501   docker service scale control-plane_host-1=0
+#    1523   docker kill <container>  (of control-plane_host-1)
+#    2975   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
+#    2980   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
 #   scale_down_hosts:
-#    2506   docker service scale {control-plane_host-2,control-plane_host-3}=0
+#    1257   docker service scale {control-plane_host-2,control-plane_host-3}=0
 #   stop_database_containers:  [if the Swarm has no leader]
-#    2799   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)
-#    2802   docker kill <container>  (once its Postgres has stopped)
+#    2574   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)
+#    2577   docker kill <container>  (once its Postgres has stopped)
 #   apply_new_address:  [rarely, if this host has moved]
-#    2526   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1
+#    1317   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1
 #   install_credentials:  [rarely, if this host has lost its credentials]
-#     432   mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
-#    1745   write {certificates,generated.config.json}  (from the backup)
-#    2310   write <path>  (each other file of the backup that is missing here)
+#     286   mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
+#    3304   write {certificates,generated.config.json}  (from the backup)
+#    2329   write <path>  (each other file of the backup that is missing here)
 #   finish_preparation:
-#    2947   docker node update --availability active --label-add plan.recovery=<recovery> <node>
+#    1545   docker node update --availability active --label-add plan.recovery=<recovery> <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -209,152 +209,6 @@ finish_preparation() {
 
 # ---- functions
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# Records what phase 1 has verified, for phases 2 to 4. The file keeps the name that released bundles look for.
-write_checkpoint() {
-  local original digest uptime survivors
-  original=$(get_original_data_dir)
-  digest=$(get_data_digest "${original}")
-  uptime=$(get_uptime)
-  survivors=$(get_other_servers_in running)
-  run write_file plan-recovery/seal <<END
-plan ${PLAN}
-run ${RUN_DIR##*/}
-boot $(</proc/sys/kernel/random/boot_id)
-up ${uptime}
-data ${digest}
-survivors ${survivors}
-current ${IS_DATA_CURRENT}
-END
-}
-
-# Sets IS_DATA_CURRENT to yes if no failover can be missing from this host's data. That takes a member which has been
-# running since it last had a leader: one that has restarted serves no clients, and may have been away for any time.
-assess_data_currency() {
-  local has_leader
-  IS_DATA_CURRENT='no'
-  if [[ "${SOURCE}" != 'local' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
-  has_leader=$(probe_leader "${CLIENT_URL}")
-  if [[ "${has_leader}" == 'no' ]]; then IS_DATA_CURRENT='yes'; fi
-}
-
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
-require_credentials() {
-  local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# Requires certificates that the CA signed, that are valid now and match their keys.
-require_valid_certificates() {
-  local directory="$1"
-  local name verdict certified_key public_key
-  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
-  for name in etcd-user etcd-server; do
-    if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
-      die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
-    fi
-    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
-    public_key=$(openssl pkey -pubout -in "${directory}/${name}.key" 2>/dev/null) || public_key='unreadable'
-    if [[ "${public_key}" != "${certified_key}" ]]; then
-      die 78 "${name}.key does not match ${name}.crt" "${restore}"
-    fi
-  done
-}
-
-require_certified_address() {
-  local directory="$1"
-  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
-  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
-    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
-      "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
-  fi
-}
-
-# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
-get_ca_fingerprint() {
-  local certificate="$1"
-  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
-}
-
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -468,6 +322,511 @@ set_owner() {
     run chmod --reference="${original}" -- "${directory}"
     if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
   fi
+}
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Prints the IP addresses of a host name or address.
+get_ip_addresses() {
+  local address="$1"
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+    printf '%s\n' "${address}"
+  else
+    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+  fi
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_family() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
+has_address() {
+  local address="$1"
+  local ip_address route
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Prints a URL with another address in it.
+get_url_at() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+}
+
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening() (
+  local seconds="$1"
+  local endpoint
+  for endpoint in "${@:2}"; do
+    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
+  done
+  wait
+)
+
+# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+http_request() {
+  local seconds="$1"
+  with_timeout "$((seconds + 3))" \
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+}
+
+# Prints how long ago a Unix time was, such as "3 h 12 min".
+get_age() {
+  local epoch="$1"
+  local now
+  now=$(date +%s)
+  if [[ "${epoch}" =~ ^[0-9]+$ ]] && ((epoch <= now)); then
+    echo "$(((now - epoch) / 3600)) h $(((now - epoch) / 60 % 60)) min"
+  else
+    echo unknown
+  fi
+}
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires version 3.6 of the named etcd tools: the Control Plane cannot read data that etcd 3.7 has opened.
+require_etcd_tools() {
+  local name argument version
+  local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
+    if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
+    version=$(command "${name}" "${argument}" 2>&1) || true
+    if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
+      die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
+    fi
+  done
+}
+
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+require_gnu_tar() {
+  local version
+  require_commands tar
+  version=$(tar --version 2>&1) || true
+  if [[ "${version}" != *'GNU tar'* ]]; then
+    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
+  fi
+  require_version 1.29 tar --version
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+require_silent_former_addresses() {
+  local host former url listening
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
+    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
+      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+  fi
+}
+
+# Succeeds if a certificate is valid for a host name or an IP address.
+covers_address() {
+  local certificate="$1" address="$2"
+  local verdict check='-checkhost'
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
+  [[ "${verdict}" == *'does match'* ]]
+}
+
+is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
 }
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
@@ -594,52 +953,6 @@ restore_snapshot() {
     --initial-cluster-token "${cluster_token}" "${options[@]}"
 }
 
-# Succeeds if the first argument equals one of the others.
-is_one_of() {
-  local wanted="$1"
-  local candidate
-  for candidate in "${@:2}"; do
-    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
-  done
-  return 1
-}
-
-# Succeeds if a list, separated by commas or white space, has exactly this item.
-is_listed() {
-  local wanted="$1" list="$2"
-  local -a items
-  read -ra items <<<"${list//[,$'\n']/ }"
-  is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-record_machine_id() {
-  if [[ -n "${MACHINE_ID}" ]]; then run write_file plan-recovery/machine-id </etc/machine-id; fi
-}
-
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
   local seconds="$1"
@@ -752,246 +1065,659 @@ get_other_servers_in() {
   done | paste -sd ' '
 }
 
-# Prints the IP addresses of a host name or address.
-get_ip_addresses() {
-  local address="$1"
-  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
-    printf '%s\n' "${address}"
-  else
-    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
+filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
+
+# Prints the paths of the API's TLS files in a Control Plane configuration file.
+list_configured_files() {
+  local config="$1"
+  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
   fi
 }
 
-is_ip_address() {
-  local address="$1"
-  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
-  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
 }
 
-is_same_family() {
-  local first="$1" second="$2"
-  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
-}
-
-has_address() {
-  local address="$1"
-  local ip_address route
-  for ip_address in $(get_ip_addresses "${address}" || true); do
-    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+# Requires certificates that the CA signed, that are valid now and match their keys.
+require_valid_certificates() {
+  local directory="$1"
+  local name verdict certified_key public_key
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  for name in etcd-user etcd-server; do
+    if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
+      die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
+    fi
+    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
+    public_key=$(openssl pkey -pubout -in "${directory}/${name}.key" 2>/dev/null) || public_key='unreadable'
+    if [[ "${public_key}" != "${certified_key}" ]]; then
+      die 78 "${name}.key does not match ${name}.crt" "${restore}"
+    fi
   done
+}
+
+require_certified_address() {
+  local directory="$1"
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
+    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
+      "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
+  fi
+}
+
+# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
+get_ca_fingerprint() {
+  local certificate="$1"
+  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+record_machine_id() {
+  if [[ -n "${MACHINE_ID}" ]]; then run write_file plan-recovery/machine-id </etc/machine-id; fi
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" \
+    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+} 2>/dev/null
+
+# Prints all nodes as a JSON array.
+get_nodes() {
+  local listing
+  local -a ids
+  listing=$(docker_retry node ls --quiet)
+  mapfile -t ids <<<"${listing}"
+  docker_retry node inspect "${ids[@]}"
+}
+
+probe_swarm_leader() {
+  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+}
+
+# Prints those of the hosts that have a service. That of a removed host may have been deleted.
+get_deployed_hosts() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+  done
+}
+
+scale_down_hosts() {
+  local deployed host
+  local -a scales=()
+  deployed=$(get_deployed_hosts "$@")
+  for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
+  # Change: docker service scale ${SERVICE_OF[$@]}=0
+  if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
+}
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
+inspect_own_container() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
+}
+
+# Prints where the API's TLS files are on this host.
+list_tls_files() {
+  local container mounts config
+  container=$(inspect_own_container) || return
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  config=$(get_config_path "${container}")
+  {
+    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
+    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
+  } | map_container_paths "${mounts}"
+}
+
+# Prints the version that this host's service runs, or nothing if it has no container.
+get_installed_version() {
+  local image
+  image=$(get_latest_container | jq -r '.Config.Image // empty')
+  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
+}
+
+# Prints the tag of an image reference.
+get_image_tag() {
+  local name="${1%@*}"
+  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
+}
+
+apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
+
+# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
+set_service_address() {
+  local host="$1" service="$2"
+  local settings setting
+  local -a changes=()
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
+    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
+      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+        | from_entries) as $old
+      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+      | .PGEDGE_PEER_ADDRESSES //= [$address]
+      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
+  if [[ -z "${settings}" ]]; then return 0; fi
+  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
+  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
+  run docker_retry service update --detach "${changes[@]}" "${service}"
+}
+
+# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
+has_stale_swarm_address() {
+  local address docker_root
+  is_relocating || return 1
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir)
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || return 1
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! has_address "${address}"
+} 2>/dev/null
+
+leave_swarm() {
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
+  run docker_retry swarm leave --force
+}
+
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Prints the state of the node that a service runs on: ready, down or unknown.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
+  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+  fi
+  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+} 2>/dev/null
+
+# Pins a service to the node of a replacement machine, and drops the node that it replaces.
+pin_service() {
+  local service="$1" node="$2"
+  local old_node constraints constraint
+  local -a changes=()
+  old_node=$(get_pinned_node "${service}")
+  if [[ "${old_node}" == "${node}" ]]; then return; fi
+  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
+  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
+    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
+      changes+=(--constraint-rm "${constraint}")
+    fi
+  done <<<"${constraints}"
+  # Change: docker service update ... --constraint-add node.id==<node> ${service}
+  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
+  if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
+    # Irreversible: docker node demote <old node>
+    run docker_once node demote "${old_node}" || true
+    # Irreversible: docker node rm --force <old node>
+    run docker_once node rm --force "${old_node}" || true
+  fi
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Without a leader a service cannot be scaled, but nothing restarts its container either.
+get_stop_command() {
+  local leader containers
+  leader=$(probe_swarm_leader)
+  containers=$(get_containers)
+  if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
+    echo "docker service scale --detach ${SERVICE}=0"
+  else
+    echo "docker kill ${containers//$'\n'/ }"
+  fi
+}
+
+get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
+
+# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
+require_service_as_planned() {
+  local container sources environment config
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then return; fi
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if ! has_data_dir_among "${sources}"; then
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+has_data_dir_among() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}")
+  while IFS= read -r source; do
+    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
   return 1
 }
 
-# Prints a URL with another address in it.
-get_url_at() {
-  local url="$1" address="$2"
-  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
-  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
+stop_service() {
+  # Change: docker service scale ${SERVICE}=0
+  run docker_retry service scale --detach "${SERVICE}=0"
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
+  kill_containers
 }
 
-# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
-is_listening() {
-  local endpoint="${1#*://}" seconds="${2:-3}"
-  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
-  # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
-}
-
-# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() (
-  local seconds="$1"
-  local endpoint
-  for endpoint in "${@:2}"; do
-    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
-  done
-  wait
-)
-
-# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
-http_request() {
-  local seconds="$1"
-  with_timeout "$((seconds + 3))" \
-    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+# While Swarm replaces a task, it can miss that the service was scaled down, and would start the task 5 s later.
+cancel_tasks() {
+  local tasks
+  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
+  if [[ -z "${tasks}" ]]; then
+    echo stopped
+  else
+    run docker_once service scale --detach "${SERVICE}=0"
+    echo scheduled
   fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
 }
 
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+kill_containers() {
+  local containers id
+  containers=$(get_containers)
+  # Change: docker kill <container> (of ${SERVICE})
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
 }
 
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
+# Prints `held` if this Swarm controls another host and keeps its Control Plane stopped.
+probe_remote_hold() {
   local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+  local replicas node_state
+  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
+  if [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+    return
+  fi
+  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
+  if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
 }
 
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+# The mark tells other hosts that a recovery is in progress. It is a node label.
+set_recovery_mark() {
+  local node
+  node=$(get_docker_info .Swarm.NodeID)
+  # Change: docker node update --availability active --label-add plan.recovery=<recovery> <node>
+  run docker_retry node update --availability active --label-add "plan.recovery=${RUN_DIR##*/}" "${node}"
 }
 
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+# Records what phase 1 has verified, for phases 2 to 4. The file keeps the name that released bundles look for.
+write_checkpoint() {
+  local original digest uptime survivors
+  original=$(get_original_data_dir)
+  digest=$(get_data_digest "${original}")
+  uptime=$(get_uptime)
+  survivors=$(get_other_servers_in running)
+  run write_file plan-recovery/seal <<END
+plan ${PLAN}
+run ${RUN_DIR##*/}
+boot $(</proc/sys/kernel/random/boot_id)
+up ${uptime}
+data ${digest}
+survivors ${survivors}
+current ${IS_DATA_CURRENT}
+END
+}
+
+# Sets IS_DATA_CURRENT to yes if no failover can be missing from this host's data. That takes a member which has been
+# running since it last had a leader: one that has restarted serves no clients, and may have been away for any time.
+assess_data_currency() {
+  local has_leader
+  IS_DATA_CURRENT='no'
+  if [[ "${SOURCE}" != 'local' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
+  has_leader=$(probe_leader "${CLIENT_URL}")
+  if [[ "${has_leader}" == 'no' ]]; then IS_DATA_CURRENT='yes'; fi
+}
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+set_marker() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run sync -- "${RUN_DIR}"
+}
+
+is_abandoned() { has_marker undone || has_marker superseded; }
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
+# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+select_latest_run() {
+  local directory latest=1
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
   done
-  sed -E "${program}"
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
-parse_options() {
-  local flag
-  while (($# > 0)); do
-    flag="$1"
-    if [[ "${flag}" == '--help' ]]; then
-      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
-      exit 0
-    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
-      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
-    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
-      OPTIONS["${flag}"]='yes'
-      shift
-    else
-      set_option "${flag}" "${2:-}"
-      shift 2
+select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
+
+# Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
+select_run_to_prepare() {
+  local state
+  select_latest_run
+  require_no_partial_rollback
+  if is_start_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
+  if has_marker started && ! is_abandoned && load_credentials "${DATA_DIR}"; then
+    state=$(probe_server "${HOST}")
+    if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
+    if ! compgen -G "${RUN_DIR}/*-verify-on-*.done" >/dev/null; then require_restored_cluster_down; fi
+    warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
+  fi
+  if has_marker started || is_abandoned; then select_next_run; fi
+  if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
+}
+
+# If the servers that have rejoined have a quorum without this host, the recovery only needs to wait for it.
+require_restored_cluster_down() {
+  local host published
+  survey_servers "${OTHER_SERVERS[@]}"
+  for host in $(get_other_servers_in serving); do
+    if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
+      && [[ "${published%.*}" == "${RUN_DIR##*/}" ]]; then
+      die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
+        "run this script again in a minute. If ${SERVICE} stays down, check its log"
     fi
   done
 }
 
-set_option() {
-  local flag="$1" value="$2"
-  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
-  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
-  case "${placeholder}" in
-    *FILE) # the script changes its working directory
-      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
-      ;;
-    *,*) # a list, which may also be given by repeating the flag
-      pattern='^[A-Za-z0-9._,-]+$'
-      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
-      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
-      ;;
-    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
-    N) pattern='^[1-9][0-9]*$' ;;
-    *) ;;
-  esac
-  if [[ ! "${value}" =~ ${pattern} ]]; then
-    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+# Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
+is_start_interrupted() {
+  if ! has_marker started || ! has_marker id || is_abandoned; then return 1; fi
+  if compgen -G "${RUN_DIR}/*-start-on-*.done" >/dev/null; then return 1; fi # the gate may have been deleted since
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  ! is_gate_open
+}
+
+require_no_partial_rollback() {
+  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
+    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
   fi
-  OPTIONS["${flag}"]="${value}"
 }
 
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
-print_line() {
-  local text="$1"
-  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
-} 2>/dev/null
-
-log() {
-  local text="$1"
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
-} 2>/dev/null
-
-info() {
-  local text="$1"
-  print_line "${text}"
-  log "${text}"
+# What another recovery has set aside here may be the only complete data.
+require_no_unfinished_recovery() {
+  local directory host command='bash recover.sh'
+  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
+    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
+    host=$(get_host_of_recovery "${directory##*/}")
+    if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
+    die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
+      "finish it with its own bundle (${command}), or roll it back with that bundle's ${UNDO_SCRIPT}"
+  done
 }
 
-debug() {
-  local text="$1"
-  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
-  log "${text}"
+# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
+get_host_of_recovery() {
+  local without_cluster="${1#"${CLUSTER}-"}"
+  printf '%s\n' "${without_cluster%-*-*}"
 }
 
-warn() {
-  local text="$1"
-  info "WARNING: ${text}"
+# This also reads the directories that earlier releases left.
+is_unfinished_run() {
+  local directory="$1"
+  if [[ ! -e "${directory}/before/etcd" || "${directory}" == *.undone* ]]; then return 1; fi
+  if [[ -e "${directory}/started" || -e "${directory}/superseded" ]]; then return 1; fi
+  if [[ ! -e "${directory}/cleared" ]]; then return 0; fi
+  if compgen -G "${directory}/*.done" >/dev/null; then return 1; fi
+  [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
 }
 
-# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
-# tell a reported error from a command that failed silently.
-die() {
-  local status="$1" problem="$2" fix="$3"
-  info "ERROR: ${problem//$'\n'/ }"
-  info "Fix: ${fix}"
-  exit "$((status == 1 ? 70 : status))"
+# Begins a recovery under a new ID, unless it has begun. PLAN-N alone can repeat on a rebuilt machine.
+begin_own_run() {
+  local suffix
+  if has_marker id; then
+    RECOVERY_ID=$(<"${RUN_DIR}/id")
+  else
+    suffix=$(openssl rand -hex 6)
+    RECOVERY_ID="${RUN_DIR##*/}.${suffix}"
+  fi
+  begin_run
 }
+
+is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
+
+# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
+begin_run() {
+  local directory suffix
+  if is_current_run; then return; fi
+  if has_marker id; then
+    suffix=$(openssl rand -hex 4)
+    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+  fi
+  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
+    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
+      run touch -- "${directory}/superseded"
+    fi
+  done
+  run mkdir -p -- "${RUN_DIR}"
+  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
+}
+
+# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
+# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
+is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
 # Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
@@ -1203,36 +1929,414 @@ require_highest_revision() {
   done
 }
 
-# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
-require_silent_former_addresses() {
-  local host former url listening
-  local -A host_at=()
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
-    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
-    host_at["${url}"]="${host}"
-  done
-  if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
-  if [[ -n "${listening}" ]]; then
-    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
-      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local file
+  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
+list_backup_files() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
+  local -a newer=() older=()
+  if ! is_responding "${directory}"; then
+    warn "the backups in ${directory} are left out, because its file system does not respond"
+    return 0
+  fi
+  if [[ ! -d "${directory}" ]]; then return 0; fi
+  archives=$(list_archives)
+  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
+  while IFS= read -r file; do
+    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
+      newer+=("${file}")
+    else
+      older+=("${file}")
+    fi
+  done <<<"${snapshots}"
+  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
+}
+
+# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
+list_backups() {
+  local files file revision created summary
+  files=$(list_backup_files)
+  if [[ -z "${files}" ]]; then return 0; fi
+  while IFS= read -r file; do
+    if [[ "${file}" == *.db ]]; then
+      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
+      revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
+      created=$(stat -L -c %Y -- "${file}") || created=''
+    else
+      summary=$(timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
+        || summary=''
+      read -r revision created <<<"${summary}"
+    fi
+    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
+  done <<<"${files}" 2>/dev/null
+}
+
+# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
+hash_stream() {
+  openssl dgst -sha256 -r | cut -d ' ' -f 1
+}
+
+# Exits because a backup is unusable.
+reject_backup() {
+  local file="$1" problem="$2"
+  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
+}
+
+# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+has_valid_trailer() {
+  local file="$1" expected actual
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
+  actual=$(head -c -32 -- "${file}" | hash_stream) || return
+  [[ "${actual}" == "${expected}" ]]
+}
+
+# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
+get_snapshot_facts() {
+  local file="$1" size token
+  size=$(stat -L -c %s -- "${file}") || return
+  # The cluster's join token starts with the fingerprint of its CA.
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
+  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
+  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
+    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
+      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
+}
+
+# Prints the voting members in a snapshot. etcd stores each as JSON, and a learner has a further field before its name.
+# A member that was removed shortly before may still be in a free page, which errs on the safe side.
+get_snapshot_voters() {
+  local file="$1"
+  local entries
+  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || entries=''
+  sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
+}
+
+# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
+open_snapshot() {
+  local file="$1" directory="$2" size created facts voters trailer_check=''
+  size=$(stat -L -c %s -- "${file}")
+  created=$(stat -L -c %Y -- "${file}")
+  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
+  if ((size % 512 == 32)); then
+    has_valid_trailer "${file}" || exit 1 &
+    trailer_check="$!"
+  elif ((size == 0 || size % 512 != 0)); then
+    reject_backup "${file}" 'is truncated, or is not a backup'
+  fi
+  facts=$(get_snapshot_facts "${file}") || facts=''
+  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
+    reject_backup "${file}" 'is damaged: its checksum does not match'
+  fi
+  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
+  voters=$(get_snapshot_voters "${file}")
+  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
+    <<<"${facts}" >"${directory}/manifest.json"
+}
+
+# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
+unpack_manifest() {
+  local file="$1" archive_head="$2" directory="$3" format cluster
+  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
+    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
+  fi
+  format=$(jq -r .format "${directory}/manifest.json")
+  if [[ "${format}" != 'backup/1' ]]; then
+    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
+  fi
+  cluster=$(jq -r .cluster "${directory}/manifest.json")
+  if [[ "${cluster}" != "${CLUSTER}" ]]; then
+    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
+      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
   fi
 }
 
-# Succeeds if a certificate is valid for a host name or an IP address.
-covers_address() {
-  local certificate="$1" address="$2"
-  local verdict check='-checkhost'
-  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
-  # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
-  [[ "${verdict}" == *'does match'* ]]
+# Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
+open_archive() {
+  local file="$1" directory="$2" checksums size
+  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
+  require_gnu_tar
+  read_archive_head "${file}" "${directory}"
+  size=$(stat -L -c %s -- "${file}")
+  if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
+    reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
+  fi
+  unpack_manifest "${file}" "${archive_head}" "${directory}"
+
+  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
+  if ! cut -c 67- <<<"${checksums}" \
+    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
+    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
+  fi
+  rm -- "${archive_head}"
+
+  # With --apply, extract_snapshot verifies the snapshot before anything is stopped. A large one is not read twice.
+  size=$(jq '.size // 0' "${manifest}")
+  if [[ -z "${OPTIONS[--apply]:-}" ]] || ((size < 16 * 1024 * 1024)); then
+    verify_archived_snapshot "${file}" "${directory}"
+  fi
 }
 
-is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
+is_plain_archive() {
+  local directory="$1"
+  [[ -z "$(<"${directory}/decoders")" ]]
+}
+
+verify_archived_snapshot() {
+  local file="$1" directory="$2"
+  local checksum
+  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
+    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  require_snapshot_checksum "${file}" "${directory}" "${checksum}"
+}
+
+require_snapshot_checksum() {
+  local file="$1" directory="$2" actual="$3"
+  local expected
+  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json")
+  if [[ "${actual}" != "${expected}" ]]; then
+    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
+  fi
+}
+
+# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
+# archive, certificates and configuration.
+open_backup() {
+  local file="$1" directory="$2" format version ca
+  require_responding "${file}" 'start its server, or use another copy of the backup'
+  if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
+  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
+  mkdir -p -- "${directory}"
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    open_snapshot "${file}" "${directory}"
+  else
+    open_archive "${file}" "${directory}"
+  fi
+  version=$(jq -r .storageVersion "${directory}/manifest.json")
+  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
+    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup that no later etcd release has opened'
+  fi
+  ca=$(jq -r .ca "${directory}/manifest.json")
+  if [[ -z "${ca}" ]]; then
+    die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
+  fi
+}
+
+# Writes the verified etcd snapshot of a backup that has been opened in a directory.
+extract_snapshot() {
+  local file="$1" directory="$2" target="$3"
+  local extraction checksum
+  if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
+    cp -T --reflink=auto -- "${file}" "${target}"
+  elif is_plain_archive "${directory}"; then # two readers at once are faster, unless each has to decode
+    stream_snapshot "${file}" "${directory}" >"${target}" &
+    extraction="$!"
+    verify_archived_snapshot "${file}" "${directory}"
+    wait "${extraction}"
+  else
+    stream_snapshot "${file}" "${directory}" >"${target}" \
+      || reject_backup "${file}" "is truncated or damaged, or cannot be extracted: $(<"${SCRATCH}/output")"
+    checksum=$(hash_stream <"${target}")
+    require_snapshot_checksum "${file}" "${directory}" "${checksum}"
+  fi
+}
+
+fail_rehearsal() {
+  local problem="$1"
+  die 78 "${BACKUP_FILE} ${problem}" "run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
+}
+
+# Prints archive, snapshot, or the program that decodes the file.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n')
+  case "${magic}" in
+    6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
+    6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG
+    1f8b*) echo 'gzip' ;;
+    28b52ffd*) echo 'zstd' ;;
+    fd377a585a*) echo 'xz' ;;
+    425a68*) echo 'bzip2' ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Copies the key that --identity names into memory, because a pipe can be read only once.
+load_identity() {
+  local identity="${OPTIONS[--identity]:-}"
+  if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
+  read_identity "${identity}" >"${SCRATCH}/identity"
+  if [[ ! -s "${SCRATCH}/identity" ]]; then
+    die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
+  fi
+}
+
+read_identity() {
+  local identity="$1"
+  local key=''
+  if [[ "${identity}" == '-' && -t 0 ]]; then
+    info 'Paste the age private key:'
+    read -rs key || true
+    printf '%s' "${key}"
+  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
+    cat -- "${identity}"
+  else
+    die 64 "key file ${identity} not found" \
+      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
+  fi
+}
+
+require_decoder() {
+  local file="$1" decoder="$2"
+  if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
+    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  elif ! type -P "${decoder}" >/dev/null; then
+    die 69 "${decoder} is not installed, and is needed to read ${file}" \
+      "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
+  elif [[ "${decoder}" == 'age' ]]; then
+    load_identity
+  fi
+}
+
+# Passes standard input through the given decoders, outermost first.
+decode_backup() {
+  local decoder="$1"
+  if (($# > 1)); then
+    decode_backup "${decoder}" | decode_backup "${@:2}"
+  elif [[ "${decoder}" == 'age' ]]; then
+    age --decrypt --identity "${SCRATCH}/identity"
+  else
+    "${decoder}" -dc
+  fi
+}
+
+# Writes the first 16 MiB of the decoded archive, which hold everything except the snapshot, to head.tar in a
+# directory, and the decoders that it took to "decoders".
+read_archive_head() {
+  local file="$1" directory="$2"
+  local format error
+  local -a decoders=()
+  head -c 16M -- "${file}" >"${directory}/head.tar"
+  while format=$(get_backup_format "${directory}/head.tar") && [[ "${format}" != 'archive' ]]; do
+    if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
+      die 78 "${file} is not a backup archive, even after ${decoders[*]}" \
+        "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
+    fi
+    require_decoder "${file}" "${format}"
+    decoders+=("${format}")
+    # A decoder also fails when head stops reading, so its exit status means nothing here.
+    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || true
+    if [[ -s "${directory}/head.tar" ]]; then continue; fi
+    if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
+    die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
+      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+  done
+  echo "${decoders[*]}" >"${directory}/decoders"
+}
+
+# Writes the etcd snapshot to standard output, from an archive that has been opened in a directory.
+stream_snapshot() {
+  local file="$1" directory="$2"
+  local -a decoders
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  read -ra decoders <"${directory}/decoders"
+  if ((${#decoders[@]} > 0)); then
+    decode_backup "${decoders[@]}" <"${file}" | "${extract[@]}"
+  else
+    "${extract[@]}" <"${file}"
+  fi
+}
+
+is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
+
+# Prints where a file can be read before anything is installed, or fails.
+locate_file() {
+  local path="$1"
+  local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
+  if ! is_new_machine_view && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
+    printf '%s\n' "${path}"
+  elif [[ -e "${archived}" ]]; then
+    printf '%s\n' "${archived}"
+  else
+    return 1
+  fi
+}
+
+require_file() {
+  local path="$1" user="$2"
+  if locate_file "${path}" >/dev/null; then return; fi
+  if is_new_machine_view; then fail_rehearsal "does not contain ${path}, which ${user} needs"; fi
+  die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
+}
+
+# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
+# snapshots and archives of earlier releases have none.
+get_recorded() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# Without them the API would not start, or would refuse the scripts in phase 4, when the databases are already down.
+require_valid_api_certificates() {
+  local paths path file
+  paths=$(
+    printf '%s\n' "${API_TLS[@]}"
+    if [[ -n "${ARCHIVE_DIR:-}" ]]; then get_recorded '.tlsFiles[]'; fi
+    list_tls_files 2>/dev/null || true # a new machine has no service to ask
+  )
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then continue; fi
+    require_file "${path}" 'the API'
+    file=$(locate_file "${path}")
+    if has_expired_certificate "${file}"; then
+      die 78 "the API certificate ${path} has expired" \
+        "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
+    fi
+  done <<<"${paths}"
+  if has_moved "${HOST}"; then require_relocated_api_certificate "${paths}"; fi
+}
+
+# A bundle of several CAs stays usable when some of them have expired.
+has_expired_certificate() {
+  local file="$1"
+  local count text
+  count=$(grep -c 'BEGIN CERTIFICATE' -- "${file}") || return
+  text=$(openssl x509 -noout -text -in "${file}" 2>/dev/null) || return
+  if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
+  ! openssl x509 -noout -checkend 0 -in "${file}" >/dev/null
+}
+
+# Installs the opened archive's files and mounted directories, except for those that this machine has.
+install_archived_files() {
+  local paths path
+  if [[ -z "${ARCHIVE_DIR:-}" ]]; then return; fi
+  paths=$(find "${ARCHIVE_DIR}/files" -type f -printf '/%P\n' 2>/dev/null) || paths=''
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
+    # Change: write <path> (each other file of the backup that is missing here)
+    run install -D -m 600 -- "${ARCHIVE_DIR}/files${path}" "${path}"
+    info "Installed ${path} from the backup"
+  done <<<"${paths}"
+  paths=$(get_recorded '.directories[]')
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -e "${path}" ]]; then continue; fi
+    run mkdir -p -- "${path}"
+    warn "${SERVICE} mounts ${path}, which was missing here and has been created empty"
+  done <<<"${paths}"
+}
 
 # Only the operator's own PKI can sign the API's certificate. Which of the files that is does not matter.
 require_relocated_api_certificate() {
@@ -1250,6 +2354,606 @@ require_relocated_api_certificate() {
   fi
 }
 
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+require_responding() {
+  local path="$1" fix="$2"
+  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
+}
+
+# Prints a number that orders minor releases, or 0 for a development build.
+get_release_number() {
+  local version="$1"
+  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
+    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
+  else
+    echo 0
+  fi
+}
+
+# Refuses a Control Plane of an older release than the one that wrote the data, and warns about any other difference.
+require_compatible_version() {
+  local subject="$1" actual="$2" origin="$3" expected="$4"
+  local actual_number expected_number
+  actual_number=$(get_release_number "${actual}")
+  expected_number=$(get_release_number "${expected}")
+  if ((expected_number == 0 || actual_number == expected_number)); then
+    return
+  elif ((actual_number == 0)); then
+    warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
+  elif ((actual_number > expected_number)); then
+    warn "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
+  else
+    die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
+      "change it to ${expected}, then run this script again"
+  fi
+}
+
+require_version_of_backup() {
+  local subject="$1" actual="$2"
+  local expected
+  expected=$(get_recorded .version)
+  if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
+}
+
+# Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive, create or replace.
+assess_swarm() {
+  local node_state
+  load_docker_info
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'inactive' ]]; then
+    SWARM_ACTION='create'
+    require_stack_source 'this machine is not in a Swarm'
+    return
+  elif has_stale_swarm_address; then
+    SWARM_ACTION='replace'
+    require_stack_source 'a Swarm cannot follow this machine to its new address'
+    return
+  fi
+  require_swarm_manager
+  SWARM_ACTION=$(get_swarm_action)
+  if [[ "${SWARM_ACTION}" == 'revive' ]]; then
+    require_no_autolock
+    warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
+  else
+    require_no_foreign_mark
+    require_own_service
+  fi
+}
+
+require_swarm_manager() {
+  local fields node_state is_manager error
+  local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
+  fields=$(get_docker_info '.Swarm | "\(.LocalNodeState) \(.ControlAvailable) \(.Error // "")"')
+  read -r node_state is_manager error <<<"${fields}"
+  case "${node_state}:${is_manager}" in
+    active:true | pending:true) ;;
+    locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    pending:*)
+      die 75 'this machine is still connecting to its Swarm' \
+        "run this script again in a minute. If no manager is left: ${start_over}"
+      ;;
+    active:*)
+      die 78 'this machine is a Swarm worker' \
+        "on a manager: docker node promote. If no manager is left: ${start_over}"
+      ;;
+    *)
+      die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
+        "systemctl restart docker. If that does not help: ${start_over}"
+      ;;
+  esac
+}
+
+get_swarm_action() {
+  local counts reachable others leader
+  counts=$(count_other_managers)
+  read -r reachable others <<<"${counts}"
+  if ((others == 0)); then
+    leader=$(probe_swarm_leader)
+    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
+  elif ! is_manager_majority "${reachable}" "${others}"; then
+    echo revive
+  else
+    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
+      elected probe_swarm_leader
+    echo keep
+  fi
+}
+
+# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
+# half a minute after losing quorum, it answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
+}
+
+# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
+require_no_autolock() {
+  local docker_root
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
+    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
+      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
+  elif grep -q ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    die 78 'this Swarm is autolocked, so it cannot be revived' \
+      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+  fi
+}
+
+require_no_foreign_mark() {
+  local own_node marks
+  own_node=$(get_docker_info .Swarm.NodeID)
+  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
+  if [[ -n "${marks}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${marks}" \
+      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
+  fi
+}
+
+require_own_service() {
+  local existing
+  existing=$(get_service_names)
+  if has_marker deploying || ! is_listed "${SERVICE}" "${existing}"; then
+    SWARM_ACTION='create'
+    require_stack_source "the Swarm has no complete stack with service ${SERVICE}"
+  fi
+}
+
+# Makes this machine the only manager, with the network settings that it had.
+revive_swarm() {
+  local docker_root address listing is_revived='yes'
+  local -a settings
+  docker_root=$(get_docker_info .DockerRootDir)
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  listing=$(jq -r --arg address "${address}" 'with_entries(select(.value | IN("", 0, "0.0.0.0:2377") | not))
+    | {"--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address), "--listen-addr": .ListenAddr,
+       "--data-path-addr": .DataPathAddr, "--data-path-port": .DataPathPort}
+    | to_entries[] | select(.value) | .key, .value' "${docker_root}/swarm/docker-state.json")
+  mapfile -t settings <<<"${listing}"
+  close_manager_connections "${docker_root}"
+  # A revival that timed out may still take effect, and a second one would restart the containers again.
+  # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
+  if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
+    warn "docker swarm init did not succeed: $(<"${SCRATCH}/output")"
+    is_revived='no'
+  fi
+  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
+  load_docker_info
+  # The leader may be another operator's recovery host, whose Control Plane this script would stop next.
+  if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
+}
+
+# Docker waits 8 s for the lost nodes to close their connections to its manager port. This only saves that time, and
+# not every kernel supports it. Nodes that are up reconnect.
+close_manager_connections() {
+  local docker_root="$1"
+  local port
+  port=$(jq -r '.ListenAddr // "" | (capture(":(?<port>[1-9][0-9]*)$").port // 2377)' \
+    "${docker_root}/swarm/docker-state.json")
+  # Change: ss --kill --tcp state established ... (connections to the Swarm's manager port)
+  run ss --kill --tcp state established "sport = :${port}" || true
+}
+
+# After a revival, Docker gives each container 10 s to stop. Without etcd, Patroni uses them all, and Postgres is
+# usually killed. A clean shutdown spares it crash recovery, and lets Swarm's restart delay pass during phases 2 to 4.
+stop_database_containers() (
+  local containers id
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
+  for id in ${containers}; do stop_database_container "${id}" & done
+  wait
+)
+
+# Leaves the container to Docker unless its Postgres is known to have stopped. The wait is short, because the other
+# databases are down meanwhile. A replica can hang while it looks up its lost primary, and has no checkpoint to write.
+stop_database_container() {
+  local id="$1"
+  local status=0 not_running=3
+  local stop='pg_ctl stop --mode fast --timeout 2'
+  stop+=' || { test -e /opt/pgedge/data/pgdata/standby.signal && pg_ctl stop --mode immediate --timeout 1; }'
+  # Change: docker exec ... <container> sh -c pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate for a replica that hangs)
+  run with_timeout 5 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
+    sh -c "${stop}; pg_ctl status" || status=$?
+  # Change: docker kill <container> (once its Postgres has stopped)
+  if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
+}
+
+# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
+# address from which it reaches a server.
+get_advertise_address() {
+  local address ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    for ip_address in $(get_ip_addresses "${address}" || true); do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+require_deployable_stack() {
+  local file="$1"
+  local fix stack service services paths path environment
+  path=$(get_stack_file)
+  fix="save a corrected stack file as ${path}, then run this script again"
+  if is_new_machine_view; then fix="correct ${path}, take a backup, then run this script again"; fi
+  if grep -qE '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"; then
+    die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
+  fi
+  stack=$(read_stack_file "${file}")
+  service=$(get_own_stack_path)
+  services=$(cut -f 1 <<<"${stack}" | sed -n 's,^\(/services/[^/]*\)/.*,\1,p')
+  if [[ -n "${services}" ]] && ! is_listed "${service}" "${services}"; then
+    die 78 "the stack file has no service ${service##*/}" "${fix}"
+  fi
+
+  paths=$(list_stack_files "${stack}")
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
+  done <<<"${paths}"
+  require_valid_stack_syntax "${file}" "${paths}" "${fix}"
+  require_external_objects "${stack}"
+  require_mount_sources "${stack}"
+  environment=$(list_stack_environment "${stack}")
+  require_planned_environment "${environment}" "${fix}"
+  require_stack_image "${stack}"
+}
+
+# Docker can check a stack file since release 23, but only if the files that it names are installed.
+require_valid_stack_syntax() {
+  local file="$1" paths="$2" fix="$3"
+  local deployed path text error status=0 unknown_flag=125
+  deployed=$(get_stack_file)
+  while IFS= read -r path; do
+    if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
+  done <<<"${paths}"
+  deployed=$(get_existing_parent "${deployed%/*}")
+  text=$(add_stack_version "${file}")
+  error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
+  if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
+}
+
+# They are stored in the Swarm, and are lost with it.
+require_external_objects() {
+  local stack="$1"
+  local objects kind name
+  objects=$(list_external_objects "${stack}")
+  while read -r kind name; do
+    if [[ -z "${kind}" ]]; then continue; fi
+    if is_new_machine_view || ! docker_once "${kind}" inspect "${name}" >/dev/null 2>&1; then
+      die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
+        "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
+    fi
+  done <<<"${objects}"
+}
+
+# Swarm rejects a task whose bind mount has no source.
+require_mount_sources() {
+  local stack="$1"
+  local paths path directories
+  paths=$(list_stack_mounts "${stack}")
+  directories=$(get_recorded '.directories[]')
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
+      continue
+    elif [[ -n "${ARCHIVE_DIR:-}" ]] && grep -qxF -- "${path}" <<<"${directories}"; then
+      continue
+    elif [[ -e "${path}" ]]; then
+      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
+    else
+      require_file "${path}" "${SERVICE}"
+    fi
+  done <<<"${paths}"
+}
+
+require_planned_environment() {
+  local environment="$1" fix="$2"
+  local host_id running changed
+  host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # Swarm fills in templates
+    die 78 "the stack file starts ${HOST} as ${host_id}" "${fix}"
+  fi
+  require_planned_ports 'the stack file' "${environment}" ''
+
+  # A hold sets the etcd mode. Values are not shown, because they may be passwords.
+  running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
+  if [[ -z "${ARCHIVE_DIR:-}" || -z "${running}" ]]; then return; fi
+  if changed=$(grep -vxFf <(printf '%s\n' "${environment}") <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
+    warn "the stack file does not set ${changed} as in the Control Plane that was running"
+  fi
+}
+
+require_stack_image() {
+  local stack="$1"
+  local image running tag
+  image=$(get_stack_image "${stack}")
+  if [[ -z "${image}" ]]; then return; fi
+  running=$(get_recorded .image)
+  if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
+    tag=$(get_image_tag "${image}")
+    require_version_of_backup 'the stack file' "${tag}"
+  fi
+
+  if { ! is_new_machine_view && has_image "${image}"; } || is_in_registry "${image}"; then
+    return
+  elif has_image "${image}"; then
+    warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
+  else
+    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
+      "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
+  fi
+}
+
+has_image() {
+  local image="$1"
+  docker_once image inspect "${image}" >/dev/null 2>&1
+}
+
+# The daemon asks, because it has the proxy and the registry settings that a pull would use.
+is_in_registry() {
+  local image="$1"
+  http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
+}
+
+# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
+# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
+read_stack_file() {
+  local file="$1"
+  awk '
+    function get_path(   level, path) {
+      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
+      return path
+    }
+    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
+    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
+    function is_overridden(entry) { return merged[entry] in explicit }
+    function add_alias(anchor,   last, entry, tail, parts) {
+      last = count
+      for (entry = 1; entry <= last; entry++) {
+        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
+        tail = substr(paths[entry], length(anchor) + 1)
+        split(tail, parts, "/")
+        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
+      }
+    }
+    function add_key(key) {
+      while (!flow && depth && columns[depth] >= column) depth--
+      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
+    }
+    function take_scalar(   text) {
+      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
+      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
+      else {
+        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
+        text = take(RSTART > 1 ? RSTART - 1 : 1)
+        sub(/[ \t]+$/, "", text)
+        return text
+      }
+      return substr(text, 2, length(text) - 2)
+    }
+    function interpolate(text,   result, found) {
+      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
+        found = substr(text, RSTART + 1, RLENGTH - 1)
+        result = result substr(text, 1, RSTART - 1)
+        text = substr(text, RSTART + RLENGTH)
+        if (found == "$") result = result found
+        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
+      }
+      return result text
+    }
+
+    { sub(/\r$/, ""); rest = $0 }
+    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
+    {
+      text_column = 0
+      while (match(rest, /[^ \t]/)) {
+        take(RSTART - 1)
+        column = length($0) - length(rest) + 1
+        if (rest ~ /^#/) next
+        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
+        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
+        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
+        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
+        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
+        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
+        else {
+          scalar = take_scalar()
+          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
+        }
+      }
+    }
+    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
+  ' "${file}"
+}
+
+# Prints the values at the paths that match an extended regular expression.
+get_stack_values() {
+  local stack="$1" pattern="$2"
+  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
+}
+
+get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
+
+get_stack_image() {
+  local stack="$1"
+  local service
+  service=$(get_own_stack_path)
+  get_stack_values "${stack}" "${service}/image" | tail -n 1
+}
+
+# Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
+resolve_stack_paths() {
+  local file path
+  file=$(get_stack_file)
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then path="${file%/*}/${path}"; fi
+    realpath --canonicalize-missing --no-symlinks -- "${path}"
+  done
+}
+
+# Prints the files without which "docker stack deploy" fails.
+list_stack_files() {
+  local stack="$1"
+  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
+}
+
+# Prints the paths on the host that this host's service mounts. Other sources are named volumes.
+list_stack_mounts() {
+  local stack="$1"
+  local service
+  service=$(get_own_stack_path)
+  {
+    get_stack_values "${stack}" "${service}/volumes" | sed -n 's/:.*//p'
+    get_stack_values "${stack}" "${service}/volumes/source"
+  } | sed -n '/^[./]/p' | resolve_stack_paths
+}
+
+# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
+list_external_objects() {
+  local stack="$1"
+  awk -F '\t' '
+    { split($1, key, "/"); object = key[2] " " key[3] }
+    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
+    key[2] !~ /^(secrets|configs|networks)$/ { next }
+    key[4] == "external" && $2 != "false" { external[object] = key[3] }
+    key[4] == "name" || key[5] == "name" { names[object] = $2 }
+    END {
+      for (object in external) {
+        name = (object in names) ? names[object] : external[object]
+        if (object in used) print substr(object, 1, index(object, " ") - 2), name
+      }
+    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
+}
+
+# Prints NAME=VALUE for the variables of this host's service. Of two with the same name, the later one counts.
+list_stack_environment() {
+  local stack="$1"
+  local service paths path file
+  service=$(get_own_stack_path)
+  paths=$(get_stack_values "${stack}" "${service}/env_file" | resolve_stack_paths)
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]] && file=$(locate_file "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
+  done <<<"${paths}"
+  awk -F '\t' -v path="${service}/environment" '
+    $1 == path { print $2 }
+    index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
+}
+
+require_stack_source() {
+  local reason="$1"
+  local file
+  file=$(get_stack_file)
+  find_stack_source "${file}"
+  if [[ ! -s "${STACK_SOURCE}" ]]; then
+    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${file}, then run this script again"
+  fi
+  require_deployable_stack "${STACK_SOURCE}"
+}
+
+# Sets STACK_SOURCE to the stack file on this machine, or else the one in the restored backup, or else the one in the
+# latest archive that has any.
+find_stack_source() {
+  local file="$1"
+  local backups backup
+  for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
+    if [[ -s "${STACK_SOURCE}" ]]; then return; fi
+  done
+  backups=$(list_backup_files)
+  while IFS= read -r backup; do
+    if [[ "${backup}" == *.tar ]] && tar -xOf "${backup}" --occurrence stack.yaml >/dev/null 2>&1; then
+      open_backup "${backup}" "${SCRATCH}/latest"
+      STACK_SOURCE="${SCRATCH}/latest/stack.yaml" ARCHIVE_DIR="${ARCHIVE_DIR:-${SCRATCH}/latest}"
+      return
+    fi
+  done <<<"${backups}"
+}
+
+get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
+
+# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that none
+# starts before its data is in place.
+create_swarm() {
+  local node_state address node stack_file
+  stack_file=$(get_stack_file)
+  pull_missing_image
+  install_archived_files
+  # When: the stack file is missing
+  # Change: write ${STACK_FILE} (from the backup)
+  if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
+  set_marker deploying
+  load_docker_info # this machine may have just left a Swarm
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'inactive' ]]; then
+    address=$(get_advertise_address)
+    # Irreversible: docker swarm init --advertise-addr <address>
+    run docker_once swarm init --advertise-addr "${address}"
+  fi
+  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  # Change: docker node update --availability drain <node>
+  run docker_retry node update --availability drain "${node}"
+  # Change: docker stack deploy --resolve-image never --compose-file - ${STACK}
+  run deploy_stack "${stack_file}"
+  scale_down_hosts "${HOSTS[@]}"
+  pin_service "${SERVICE}" "${node}"
+  run touch -- plan-recovery/new-swarm
+  run rm -- "${RUN_DIR}/deploying"
+}
+
+# Swarm would pull it only in phase 4, while the databases are down.
+pull_missing_image() {
+  local stack image
+  stack=$(read_stack_file "${STACK_SOURCE}")
+  image=$(get_stack_image "${stack}")
+  # When: the image is not on this machine
+  if [[ -n "${image}" ]] && ! has_image "${image}"; then
+    # Change: docker pull <image>
+    run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
+  fi
+}
+
+# There may be no registry. Relative paths start at the file's directory.
+deploy_stack() (
+  local file="$1"
+  local text
+  text=$(add_stack_version "${file}")
+  cd -- "${file%/*}/"
+  with_timeout "${DEADLINE_SWARM}" 'docker' stack deploy --resolve-image never --compose-file - "${STACK}" <<<"${text}"
+)
+
+# Prints a stack file with the version line that Docker 20.10 needs.
+add_stack_version() {
+  local file="$1"
+  cat -- "${file}"
+  if ! grep -qE '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
+}
+
 # Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
 stage_restored_data() {
   local -a restore_options=("$@")
@@ -1261,151 +2965,6 @@ stage_restored_data() {
   run find "${staging}" -exec sync -- '{}' +
   run mv -T -- "${staging}" "${RUN_DIR}/new"
 }
-
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-set_marker() {
-  local name="$1"
-  run touch -- "${RUN_DIR}/${name}"
-  run sync -- "${RUN_DIR}"
-}
-
-is_abandoned() { has_marker undone || has_marker superseded; }
-
-exit_already_done() {
-  info "Already done. Next: ${NEXT}"
-  exit 0
-}
-
-# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
-select_latest_run() {
-  local directory latest=1
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
-      latest="${BASH_REMATCH[0]}"
-    fi
-  done
-  RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
-
-# Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
-select_run_to_prepare() {
-  local state
-  select_latest_run
-  require_no_partial_rollback
-  if is_start_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
-  if has_marker started && ! is_abandoned && load_credentials "${DATA_DIR}"; then
-    state=$(probe_server "${HOST}")
-    if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
-    if ! compgen -G "${RUN_DIR}/*-verify-on-*.done" >/dev/null; then require_restored_cluster_down; fi
-    warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
-  fi
-  if has_marker started || is_abandoned; then select_next_run; fi
-  if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
-}
-
-# If the servers that have rejoined have a quorum without this host, the recovery only needs to wait for it.
-require_restored_cluster_down() {
-  local host published
-  survey_servers "${OTHER_SERVERS[@]}"
-  for host in $(get_other_servers_in serving); do
-    if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
-      && [[ "${published%.*}" == "${RUN_DIR##*/}" ]]; then
-      die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
-        "run this script again in a minute. If ${SERVICE} stays down, check its log"
-    fi
-  done
-}
-
-# Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
-is_start_interrupted() {
-  if ! has_marker started || ! has_marker id || is_abandoned; then return 1; fi
-  if compgen -G "${RUN_DIR}/*-start-on-*.done" >/dev/null; then return 1; fi # the gate may have been deleted since
-  RECOVERY_ID=$(<"${RUN_DIR}/id")
-  ! is_gate_open
-}
-
-require_no_partial_rollback() {
-  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
-    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
-  fi
-}
-
-# What another recovery has set aside here may be the only complete data.
-require_no_unfinished_recovery() {
-  local directory host command='bash recover.sh'
-  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
-    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
-    host=$(get_host_of_recovery "${directory##*/}")
-    if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
-    die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
-      "finish it with its own bundle (${command}), or roll it back with that bundle's ${UNDO_SCRIPT}"
-  done
-}
-
-# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
-get_host_of_recovery() {
-  local without_cluster="${1#"${CLUSTER}-"}"
-  printf '%s\n' "${without_cluster%-*-*}"
-}
-
-# This also reads the directories that earlier releases left.
-is_unfinished_run() {
-  local directory="$1"
-  if [[ ! -e "${directory}/before/etcd" || "${directory}" == *.undone* ]]; then return 1; fi
-  if [[ -e "${directory}/started" || -e "${directory}/superseded" ]]; then return 1; fi
-  if [[ ! -e "${directory}/cleared" ]]; then return 0; fi
-  if compgen -G "${directory}/*.done" >/dev/null; then return 1; fi
-  [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
-}
-
-# Begins a recovery under a new ID, unless it has begun. PLAN-N alone can repeat on a rebuilt machine.
-begin_own_run() {
-  local suffix
-  if has_marker id; then
-    RECOVERY_ID=$(<"${RUN_DIR}/id")
-  else
-    suffix=$(openssl rand -hex 6)
-    RECOVERY_ID="${RUN_DIR##*/}.${suffix}"
-  fi
-  begin_run
-}
-
-is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
-
-# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
-begin_run() {
-  local directory suffix
-  if is_current_run; then return; fi
-  if has_marker id; then
-    suffix=$(openssl rand -hex 4)
-    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
-  fi
-  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
-    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
-      run touch -- "${directory}/superseded"
-    fi
-  done
-  run mkdir -p -- "${RUN_DIR}"
-  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
-}
-
-# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
-# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
-is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
-
-get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # etcd cannot save a snapshot without quorum. So a temporary etcd does it, as a one-member cluster on a copy of the
 # data. Unlike member/snap/db, the result includes the write-ahead log and has a checksum.
@@ -1751,1565 +3310,6 @@ install_credentials() {
 get_checksums() {
   local path="$1"
   find "${path}" -type f -exec sha256sum -- '{}' + 2>/dev/null | sort
-}
-
-# Prints the seconds since boot. Unlike the wall clock, they never jump.
-get_uptime() {
-  local seconds
-  read -r seconds _ </proc/uptime
-  printf '%s\n' "${seconds%.*}"
-}
-
-# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
-with_timeout() {
-  local seconds="$1"
-  local status=0
-  timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
-  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
-  wait "$!" || status=$?
-  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
-  return "${status}"
-}
-
-# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE.
-poll_until() {
-  local limit="$1" subject="$2" expected="$3"
-  local started elapsed next_report=5
-  started=$(get_uptime)
-  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
-    LAST_STATE="${LAST_STATE:-unknown}"
-    elapsed=$(($(get_uptime) - started))
-    if ((elapsed >= limit)); then return 1; fi
-    if ((elapsed >= next_report)); then
-      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
-      next_report=$((elapsed + 20))
-    fi
-    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
-  done
-}
-
-# Like poll_until, but exits when the time is up.
-wait_for() {
-  local limit="$1" subject="$2"
-  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
-}
-
-die_waiting() {
-  local limit="$1" subject="$2"
-  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
-}
-
-# Prints how long ago a Unix time was, such as "3 h 12 min".
-get_age() {
-  local epoch="$1"
-  local now
-  now=$(date +%s)
-  if [[ "${epoch}" =~ ^[0-9]+$ ]] && ((epoch <= now)); then
-    echo "$(((now - epoch) / 3600)) h $(((now - epoch) / 60 % 60)) min"
-  else
-    echo unknown
-  fi
-}
-
-# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
-use_bundled_tools() {
-  local architecture expected found folder
-  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
-  architecture=$(uname -m)
-  architecture="${architecture/#x86_64/amd64}"
-  architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
-
-  for folder in "${SELF%/*}"{,/..,/../..}; do
-    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
-      continue
-    fi
-    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
-      || [[ "${found}" != "${expected}" ]]; then
-      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-    fi
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
-    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
-    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
-    return
-  done
-  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
-}
-
-require_executable_tools() {
-  local directory="$1"
-  local unusable
-  unusable=$(find "${directory}" ! -executable)
-  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
-    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
-      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
-  fi
-}
-
-require_commands() {
-  local name
-  for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
-  done
-}
-
-# Requires version 3.6 of the named etcd tools: the Control Plane cannot read data that etcd 3.7 has opened.
-require_etcd_tools() {
-  local name argument version
-  local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
-  for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
-    if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
-    version=$(command "${name}" "${argument}" 2>&1) || true
-    if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
-      die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
-    fi
-  done
-}
-
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
-require_version() {
-  local minimum="$1" name="$2"
-  local version
-  version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
-    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
-  fi
-}
-
-get_tool_version() {
-  local text
-  text=$("$@" 2>/dev/null) || text=''
-  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
-}
-
-# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
-require_base_tools() {
-  require_version 1.6 jq --version
-  require_version 1.1 openssl version
-  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
-    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
-  fi
-}
-
-require_gnu_tar() {
-  local version
-  require_commands tar
-  version=$(tar --version 2>&1) || true
-  if [[ "${version}" != *'GNU tar'* ]]; then
-    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
-  fi
-  require_version 1.29 tar --version
-}
-
-# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
-# their names, because the clock may have been wrong.
-list_archives() {
-  local file
-  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
-    fi
-  done | sort -rn | cut -f 2-
-}
-
-# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
-list_backup_files() {
-  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
-  local -a newer=() older=()
-  if ! is_responding "${directory}"; then
-    warn "the backups in ${directory} are left out, because its file system does not respond"
-    return 0
-  fi
-  if [[ ! -d "${directory}" ]]; then return 0; fi
-  archives=$(list_archives)
-  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
-  while IFS= read -r file; do
-    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
-      newer+=("${file}")
-    else
-      older+=("${file}")
-    fi
-  done <<<"${snapshots}"
-  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
-}
-
-# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
-list_backups() {
-  local files file revision created summary
-  files=$(list_backup_files)
-  if [[ -z "${files}" ]]; then return 0; fi
-  while IFS= read -r file; do
-    if [[ "${file}" == *.db ]]; then
-      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
-      revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
-      created=$(stat -L -c %Y -- "${file}") || created=''
-    else
-      summary=$(timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
-        || summary=''
-      read -r revision created <<<"${summary}"
-    fi
-    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
-  done <<<"${files}" 2>/dev/null
-}
-
-# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
-hash_stream() {
-  openssl dgst -sha256 -r | cut -d ' ' -f 1
-}
-
-# Exits because a backup is unusable.
-reject_backup() {
-  local file="$1" problem="$2"
-  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
-}
-
-# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
-has_valid_trailer() {
-  local file="$1" expected actual
-  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
-  actual=$(head -c -32 -- "${file}" | hash_stream) || return
-  [[ "${actual}" == "${expected}" ]]
-}
-
-# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
-get_snapshot_facts() {
-  local file="$1" size token
-  size=$(stat -L -c %s -- "${file}") || return
-  # The cluster's join token starts with the fingerprint of its CA.
-  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
-  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
-  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
-    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
-      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
-}
-
-# Prints the voting members in a snapshot. etcd stores each as JSON, and a learner has a further field before its name.
-# A member that was removed shortly before may still be in a free page, which errs on the safe side.
-get_snapshot_voters() {
-  local file="$1"
-  local entries
-  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || entries=''
-  sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
-}
-
-# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
-open_snapshot() {
-  local file="$1" directory="$2" size created facts voters trailer_check=''
-  size=$(stat -L -c %s -- "${file}")
-  created=$(stat -L -c %Y -- "${file}")
-  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
-  if ((size % 512 == 32)); then
-    has_valid_trailer "${file}" || exit 1 &
-    trailer_check="$!"
-  elif ((size == 0 || size % 512 != 0)); then
-    reject_backup "${file}" 'is truncated, or is not a backup'
-  fi
-  facts=$(get_snapshot_facts "${file}") || facts=''
-  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
-    reject_backup "${file}" 'is damaged: its checksum does not match'
-  fi
-  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
-  voters=$(get_snapshot_voters "${file}")
-  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
-    <<<"${facts}" >"${directory}/manifest.json"
-}
-
-# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
-unpack_manifest() {
-  local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
-    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
-    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
-  fi
-  format=$(jq -r .format "${directory}/manifest.json")
-  if [[ "${format}" != 'backup/1' ]]; then
-    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
-  fi
-  cluster=$(jq -r .cluster "${directory}/manifest.json")
-  if [[ "${cluster}" != "${CLUSTER}" ]]; then
-    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
-      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
-  fi
-}
-
-# Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
-open_archive() {
-  local file="$1" directory="$2" checksums size
-  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
-  require_gnu_tar
-  read_archive_head "${file}" "${directory}"
-  size=$(stat -L -c %s -- "${file}")
-  if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
-    reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
-  fi
-  unpack_manifest "${file}" "${archive_head}" "${directory}"
-
-  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
-  if ! cut -c 67- <<<"${checksums}" \
-    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
-    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
-    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
-  fi
-  rm -- "${archive_head}"
-
-  # With --apply, extract_snapshot verifies the snapshot before anything is stopped. A large one is not read twice.
-  size=$(jq '.size // 0' "${manifest}")
-  if [[ -z "${OPTIONS[--apply]:-}" ]] || ((size < 16 * 1024 * 1024)); then
-    verify_archived_snapshot "${file}" "${directory}"
-  fi
-}
-
-is_plain_archive() {
-  local directory="$1"
-  [[ -z "$(<"${directory}/decoders")" ]]
-}
-
-verify_archived_snapshot() {
-  local file="$1" directory="$2"
-  local checksum
-  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
-    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
-  require_snapshot_checksum "${file}" "${directory}" "${checksum}"
-}
-
-require_snapshot_checksum() {
-  local file="$1" directory="$2" actual="$3"
-  local expected
-  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json")
-  if [[ "${actual}" != "${expected}" ]]; then
-    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
-  fi
-}
-
-# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
-# archive, certificates and configuration.
-open_backup() {
-  local file="$1" directory="$2" format version ca
-  require_responding "${file}" 'start its server, or use another copy of the backup'
-  if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
-  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
-  mkdir -p -- "${directory}"
-  format=$(get_backup_format "${file}")
-  if [[ "${format}" == 'snapshot' ]]; then
-    open_snapshot "${file}" "${directory}"
-  else
-    open_archive "${file}" "${directory}"
-  fi
-  version=$(jq -r .storageVersion "${directory}/manifest.json")
-  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
-    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup that no later etcd release has opened'
-  fi
-  ca=$(jq -r .ca "${directory}/manifest.json")
-  if [[ -z "${ca}" ]]; then
-    die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
-  fi
-}
-
-# Writes the verified etcd snapshot of a backup that has been opened in a directory.
-extract_snapshot() {
-  local file="$1" directory="$2" target="$3"
-  local extraction checksum
-  if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
-    cp -T --reflink=auto -- "${file}" "${target}"
-  elif is_plain_archive "${directory}"; then # two readers at once are faster, unless each has to decode
-    stream_snapshot "${file}" "${directory}" >"${target}" &
-    extraction="$!"
-    verify_archived_snapshot "${file}" "${directory}"
-    wait "${extraction}"
-  else
-    stream_snapshot "${file}" "${directory}" >"${target}" \
-      || reject_backup "${file}" "is truncated or damaged, or cannot be extracted: $(<"${SCRATCH}/output")"
-    checksum=$(hash_stream <"${target}")
-    require_snapshot_checksum "${file}" "${directory}" "${checksum}"
-  fi
-}
-
-# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
-filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
-
-# Prints the paths of the API's TLS files in a Control Plane configuration file.
-list_configured_files() {
-  local config="$1"
-  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
-}
-
-# Prints archive, snapshot, or the program that decodes the file.
-get_backup_format() {
-  local file="$1" magic
-  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n')
-  case "${magic}" in
-    6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
-    6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG
-    1f8b*) echo 'gzip' ;;
-    28b52ffd*) echo 'zstd' ;;
-    fd377a585a*) echo 'xz' ;;
-    425a68*) echo 'bzip2' ;;
-    *) echo snapshot ;;
-  esac
-}
-
-# Copies the key that --identity names into memory, because a pipe can be read only once.
-load_identity() {
-  local identity="${OPTIONS[--identity]:-}"
-  if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
-  read_identity "${identity}" >"${SCRATCH}/identity"
-  if [[ ! -s "${SCRATCH}/identity" ]]; then
-    die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
-  fi
-}
-
-read_identity() {
-  local identity="$1"
-  local key=''
-  if [[ "${identity}" == '-' && -t 0 ]]; then
-    info 'Paste the age private key:'
-    read -rs key || true
-    printf '%s' "${key}"
-  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
-    cat -- "${identity}"
-  else
-    die 64 "key file ${identity} not found" \
-      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
-  fi
-}
-
-require_decoder() {
-  local file="$1" decoder="$2"
-  if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
-    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
-  elif ! type -P "${decoder}" >/dev/null; then
-    die 69 "${decoder} is not installed, and is needed to read ${file}" \
-      "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
-  elif [[ "${decoder}" == 'age' ]]; then
-    load_identity
-  fi
-}
-
-# Passes standard input through the given decoders, outermost first.
-decode_backup() {
-  local decoder="$1"
-  if (($# > 1)); then
-    decode_backup "${decoder}" | decode_backup "${@:2}"
-  elif [[ "${decoder}" == 'age' ]]; then
-    age --decrypt --identity "${SCRATCH}/identity"
-  else
-    "${decoder}" -dc
-  fi
-}
-
-# Writes the first 16 MiB of the decoded archive, which hold everything except the snapshot, to head.tar in a
-# directory, and the decoders that it took to "decoders".
-read_archive_head() {
-  local file="$1" directory="$2"
-  local format error
-  local -a decoders=()
-  head -c 16M -- "${file}" >"${directory}/head.tar"
-  while format=$(get_backup_format "${directory}/head.tar") && [[ "${format}" != 'archive' ]]; do
-    if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
-      die 78 "${file} is not a backup archive, even after ${decoders[*]}" \
-        "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
-    fi
-    require_decoder "${file}" "${format}"
-    decoders+=("${format}")
-    # A decoder also fails when head stops reading, so its exit status means nothing here.
-    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || true
-    if [[ -s "${directory}/head.tar" ]]; then continue; fi
-    if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
-    die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
-      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
-  done
-  echo "${decoders[*]}" >"${directory}/decoders"
-}
-
-# Writes the etcd snapshot to standard output, from an archive that has been opened in a directory.
-stream_snapshot() {
-  local file="$1" directory="$2"
-  local -a decoders
-  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
-  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
-  read -ra decoders <"${directory}/decoders"
-  if ((${#decoders[@]} > 0)); then
-    decode_backup "${decoders[@]}" <"${file}" | "${extract[@]}"
-  else
-    "${extract[@]}" <"${file}"
-  fi
-}
-
-is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
-
-# Prints where a file can be read before anything is installed, or fails.
-locate_file() {
-  local path="$1"
-  local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
-  if ! is_new_machine_view && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
-    printf '%s\n' "${path}"
-  elif [[ -e "${archived}" ]]; then
-    printf '%s\n' "${archived}"
-  else
-    return 1
-  fi
-}
-
-require_file() {
-  local path="$1" user="$2"
-  if locate_file "${path}" >/dev/null; then return; fi
-  if is_new_machine_view; then fail_rehearsal "does not contain ${path}, which ${user} needs"; fi
-  die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
-}
-
-# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
-# snapshots and archives of earlier releases have none.
-get_recorded() {
-  local filter="$1"
-  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
-  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
-}
-
-# Without them the API would not start, or would refuse the scripts in phase 4, when the databases are already down.
-require_valid_api_certificates() {
-  local paths path file
-  paths=$(
-    printf '%s\n' "${API_TLS[@]}"
-    if [[ -n "${ARCHIVE_DIR:-}" ]]; then get_recorded '.tlsFiles[]'; fi
-    list_tls_files 2>/dev/null || true # a new machine has no service to ask
-  )
-  while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then continue; fi
-    require_file "${path}" 'the API'
-    file=$(locate_file "${path}")
-    if has_expired_certificate "${file}"; then
-      die 78 "the API certificate ${path} has expired" \
-        "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
-    fi
-  done <<<"${paths}"
-  if has_moved "${HOST}"; then require_relocated_api_certificate "${paths}"; fi
-}
-
-# A bundle of several CAs stays usable when some of them have expired.
-has_expired_certificate() {
-  local file="$1"
-  local count text
-  count=$(grep -c 'BEGIN CERTIFICATE' -- "${file}") || return
-  text=$(openssl x509 -noout -text -in "${file}" 2>/dev/null) || return
-  if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
-  ! openssl x509 -noout -checkend 0 -in "${file}" >/dev/null
-}
-
-# Installs the opened archive's files and mounted directories, except for those that this machine has.
-install_archived_files() {
-  local paths path
-  if [[ -z "${ARCHIVE_DIR:-}" ]]; then return; fi
-  paths=$(find "${ARCHIVE_DIR}/files" -type f -printf '/%P\n' 2>/dev/null) || paths=''
-  while IFS= read -r path; do
-    if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
-    # Change: write <path> (each other file of the backup that is missing here)
-    run install -D -m 600 -- "${ARCHIVE_DIR}/files${path}" "${path}"
-    info "Installed ${path} from the backup"
-  done <<<"${paths}"
-  paths=$(get_recorded '.directories[]')
-  while IFS= read -r path; do
-    if [[ -z "${path}" || -e "${path}" ]]; then continue; fi
-    run mkdir -p -- "${path}"
-    warn "${SERVICE} mounts ${path}, which was missing here and has been created empty"
-  done <<<"${paths}"
-}
-
-fail_rehearsal() {
-  local problem="$1"
-  die 78 "${BACKUP_FILE} ${problem}" "run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
-}
-
-# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
-# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
-is_responding() {
-  local path="$1"
-  local status=0 killed=137
-  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
-  ((status != killed))
-} >/dev/null 2>&1
-
-require_responding() {
-  local path="$1" fix="$2"
-  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
-}
-
-# Prints a number that orders minor releases, or 0 for a development build.
-get_release_number() {
-  local version="$1"
-  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
-    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
-  else
-    echo 0
-  fi
-}
-
-# Refuses a Control Plane of an older release than the one that wrote the data, and warns about any other difference.
-require_compatible_version() {
-  local subject="$1" actual="$2" origin="$3" expected="$4"
-  local actual_number expected_number
-  actual_number=$(get_release_number "${actual}")
-  expected_number=$(get_release_number "${expected}")
-  if ((expected_number == 0 || actual_number == expected_number)); then
-    return
-  elif ((actual_number == 0)); then
-    warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
-  elif ((actual_number > expected_number)); then
-    warn "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
-  else
-    die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
-      "change it to ${expected}, then run this script again"
-  fi
-}
-
-require_version_of_backup() {
-  local subject="$1" actual="$2"
-  local expected
-  expected=$(get_recorded .version)
-  if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
-}
-
-# Reads paths inside a container, and prints where its mounts put them on this host.
-map_container_paths() {
-  local mounts="$1"
-  jq -Rr --argjson mounts "${mounts}" '. as $path
-    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
-    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
-}
-
-# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
-inspect_own_container() {
-  local id
-  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
-}
-
-# Prints where the API's TLS files are on this host.
-list_tls_files() {
-  local container mounts config
-  container=$(inspect_own_container) || return
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  config=$(get_config_path "${container}")
-  {
-    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
-    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
-  } | map_container_paths "${mounts}"
-}
-
-# Prints the version that this host's service runs, or nothing if it has no container.
-get_installed_version() {
-  local image
-  image=$(get_latest_container | jq -r '.Config.Image // empty')
-  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
-}
-
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + DEADLINE_SWARM))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# For probes. Docker itself takes 20 s to give up on finding a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
-load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
-
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-# Prints the newest container of this host's service as JSON, or nothing if there is none.
-get_latest_container() {
-  local id container
-  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
-    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
-    if [[ -z "${id}" ]]; then return; fi
-    if container=$(docker_once inspect "${id}" 2>&1); then
-      jq -c '.[0]' <<<"${container}"
-      return
-    fi
-  done
-  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
-}
-
-get_service_names() { docker_retry service ls --format '{{.Name}}'; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
-# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" \
-    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
-} 2>/dev/null
-
-# Prints all nodes as a JSON array.
-get_nodes() {
-  local listing
-  local -a ids
-  listing=$(docker_retry node ls --quiet)
-  mapfile -t ids <<<"${listing}"
-  docker_retry node inspect "${ids[@]}"
-}
-
-probe_swarm_leader() {
-  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
-}
-
-# Prints those of the hosts that have a service. That of a removed host may have been deleted.
-get_deployed_hosts() {
-  local existing host
-  existing=$(get_service_names)
-  for host in "$@"; do
-    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
-  done
-}
-
-scale_down_hosts() {
-  local deployed host
-  local -a scales=()
-  deployed=$(get_deployed_hosts "$@")
-  for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
-  # Change: docker service scale ${SERVICE_OF[$@]}=0
-  if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
-}
-
-apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
-
-# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
-set_service_address() {
-  local host="$1" service="$2"
-  local settings setting
-  local -a changes=()
-  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
-    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
-      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
-        | from_entries) as $old
-      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
-      | .PGEDGE_PEER_ADDRESSES //= [$address]
-      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
-  if [[ -z "${settings}" ]]; then return 0; fi
-  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
-  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
-  run docker_retry service update --detach "${changes[@]}" "${service}"
-}
-
-# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
-has_stale_swarm_address() {
-  local address docker_root
-  is_relocating || return 1
-  address=$(get_docker_info .Swarm.NodeAddr)
-  if [[ -z "${address}" ]]; then
-    docker_root=$(get_docker_info .DockerRootDir)
-    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
-      || return 1
-    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
-  fi
-  is_ip_address "${address}" && ! has_address "${address}"
-} 2>/dev/null
-
-leave_swarm() {
-  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
-  run docker_retry swarm leave --force
-}
-
-# Prints the node ID in a service's constraints, or nothing.
-get_pinned_node() {
-  local service="$1"
-  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
-}
-
-# Prints the state of the node that a service runs on: ready, down or unknown.
-probe_service_node() {
-  local service="$1"
-  local node task
-  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
-  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
-  fi
-  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
-} 2>/dev/null
-
-# Pins a service to the node of a replacement machine, and drops the node that it replaces.
-pin_service() {
-  local service="$1" node="$2"
-  local old_node constraints constraint
-  local -a changes=()
-  old_node=$(get_pinned_node "${service}")
-  if [[ "${old_node}" == "${node}" ]]; then return; fi
-  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
-  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
-    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
-      changes+=(--constraint-rm "${constraint}")
-    fi
-  done <<<"${constraints}"
-  # Change: docker service update ... --constraint-add node.id==<node> ${service}
-  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
-  if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
-    # Irreversible: docker node demote <old node>
-    run docker_once node demote "${old_node}" || true
-    # Irreversible: docker node rm --force <old node>
-    run docker_once node rm --force "${old_node}" || true
-  fi
-}
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) echo unknown ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  fi
-}
-
-# Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive, create or replace.
-assess_swarm() {
-  local node_state
-  load_docker_info
-  node_state=$(get_docker_info .Swarm.LocalNodeState)
-  if [[ "${node_state}" == 'inactive' ]]; then
-    SWARM_ACTION='create'
-    require_stack_source 'this machine is not in a Swarm'
-    return
-  elif has_stale_swarm_address; then
-    SWARM_ACTION='replace'
-    require_stack_source 'a Swarm cannot follow this machine to its new address'
-    return
-  fi
-  require_swarm_manager
-  SWARM_ACTION=$(get_swarm_action)
-  if [[ "${SWARM_ACTION}" == 'revive' ]]; then
-    require_no_autolock
-    warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
-  else
-    require_no_foreign_mark
-    require_own_service
-  fi
-}
-
-require_swarm_manager() {
-  local fields node_state is_manager error
-  local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
-  fields=$(get_docker_info '.Swarm | "\(.LocalNodeState) \(.ControlAvailable) \(.Error // "")"')
-  read -r node_state is_manager error <<<"${fields}"
-  case "${node_state}:${is_manager}" in
-    active:true | pending:true) ;;
-    locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
-    pending:*)
-      die 75 'this machine is still connecting to its Swarm' \
-        "run this script again in a minute. If no manager is left: ${start_over}"
-      ;;
-    active:*)
-      die 78 'this machine is a Swarm worker' \
-        "on a manager: docker node promote. If no manager is left: ${start_over}"
-      ;;
-    *)
-      die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
-        "systemctl restart docker. If that does not help: ${start_over}"
-      ;;
-  esac
-}
-
-get_swarm_action() {
-  local counts reachable others leader
-  counts=$(count_other_managers)
-  read -r reachable others <<<"${counts}"
-  if ((others == 0)); then
-    leader=$(probe_swarm_leader)
-    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
-  elif ! is_manager_majority "${reachable}" "${others}"; then
-    echo revive
-  else
-    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
-      elected probe_swarm_leader
-    echo keep
-  fi
-}
-
-# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
-# half a minute after losing quorum, it answers as if it had a leader.
-count_other_managers() {
-  local listing reachable
-  local -a other_managers
-  # shellcheck disable=SC2016  # a jq variable
-  listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
-  read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
-  echo "${reachable} ${#other_managers[@]}"
-}
-
-is_manager_majority() {
-  local reachable="$1" others="$2"
-  ((2 * (reachable + 1) > others + 1))
-}
-
-# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
-require_no_autolock() {
-  local docker_root
-  docker_root=$(get_docker_info .DockerRootDir)
-  if [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
-    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
-    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
-      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
-  elif grep -q ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
-    die 78 'this Swarm is autolocked, so it cannot be revived' \
-      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
-  fi
-}
-
-require_no_foreign_mark() {
-  local own_node marks
-  own_node=$(get_docker_info .Swarm.NodeID)
-  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
-    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
-  if [[ -n "${marks}" ]]; then
-    die 78 "another host of this Swarm is being recovered: ${marks}" \
-      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
-  fi
-}
-
-require_own_service() {
-  local existing
-  existing=$(get_service_names)
-  if has_marker deploying || ! is_listed "${SERVICE}" "${existing}"; then
-    SWARM_ACTION='create'
-    require_stack_source "the Swarm has no complete stack with service ${SERVICE}"
-  fi
-}
-
-# Makes this machine the only manager, with the network settings that it had.
-revive_swarm() {
-  local docker_root address listing is_revived='yes'
-  local -a settings
-  docker_root=$(get_docker_info .DockerRootDir)
-  address=$(get_docker_info .Swarm.NodeAddr)
-  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
-  listing=$(jq -r --arg address "${address}" 'with_entries(select(.value | IN("", 0, "0.0.0.0:2377") | not))
-    | {"--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address), "--listen-addr": .ListenAddr,
-       "--data-path-addr": .DataPathAddr, "--data-path-port": .DataPathPort}
-    | to_entries[] | select(.value) | .key, .value' "${docker_root}/swarm/docker-state.json")
-  mapfile -t settings <<<"${listing}"
-  close_manager_connections "${docker_root}"
-  # A revival that timed out may still take effect, and a second one would restart the containers again.
-  # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
-  if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "docker swarm init did not succeed: $(<"${SCRATCH}/output")"
-    is_revived='no'
-  fi
-  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
-  load_docker_info
-  # The leader may be another operator's recovery host, whose Control Plane this script would stop next.
-  if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
-}
-
-# Docker waits 8 s for the lost nodes to close their connections to its manager port. This only saves that time, and
-# not every kernel supports it. Nodes that are up reconnect.
-close_manager_connections() {
-  local docker_root="$1"
-  local port
-  port=$(jq -r '.ListenAddr // "" | (capture(":(?<port>[1-9][0-9]*)$").port // 2377)' \
-    "${docker_root}/swarm/docker-state.json")
-  # Change: ss --kill --tcp state established ... (connections to the Swarm's manager port)
-  run ss --kill --tcp state established "sport = :${port}" || true
-}
-
-# After a revival, Docker gives each container 10 s to stop. Without etcd, Patroni uses them all, and Postgres is
-# usually killed. A clean shutdown spares it crash recovery, and lets Swarm's restart delay pass during phases 2 to 4.
-stop_database_containers() (
-  local containers id
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
-  for id in ${containers}; do stop_database_container "${id}" & done
-  wait
-)
-
-# Leaves the container to Docker unless its Postgres is known to have stopped. The wait is short, because the other
-# databases are down meanwhile. A replica can hang while it looks up its lost primary, and has no checkpoint to write.
-stop_database_container() {
-  local id="$1"
-  local status=0 not_running=3
-  local stop='pg_ctl stop --mode fast --timeout 2'
-  stop+=' || { test -e /opt/pgedge/data/pgdata/standby.signal && pg_ctl stop --mode immediate --timeout 1; }'
-  # Change: docker exec ... <container> sh -c pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate for a replica that hangs)
-  run with_timeout 5 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
-    sh -c "${stop}; pg_ctl status" || status=$?
-  # Change: docker kill <container> (once its Postgres has stopped)
-  if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
-}
-
-# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
-# address from which it reaches a server.
-get_advertise_address() {
-  local address ip_address
-  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    for ip_address in $(get_ip_addresses "${address}" || true); do
-      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
-      if [[ "${address}" == "${ADDRESS}" ]]; then
-        echo "${ip_address}"
-      else
-        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
-      fi
-      return
-    done
-  done
-  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
-}
-
-require_service_manager() { require_commands 'docker'; }
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-# Without a leader a service cannot be scaled, but nothing restarts its container either.
-get_stop_command() {
-  local leader containers
-  leader=$(probe_swarm_leader)
-  containers=$(get_containers)
-  if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
-    echo "docker service scale --detach ${SERVICE}=0"
-  else
-    echo "docker kill ${containers//$'\n'/ }"
-  fi
-}
-
-get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
-
-# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
-require_service_as_planned() {
-  local container sources environment config
-  container=$(get_latest_container)
-  if [[ -z "${container}" ]]; then return; fi
-  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if ! has_data_dir_among "${sources}"; then
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
-  fi
-  environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  config=$(get_config_path "${container}")
-  require_planned_ports "${SERVICE}" "${environment}" "${config}"
-}
-
-# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
-require_planned_ports() {
-  local subject="$1" environment="$2" config="$3"
-  local key variable port
-  local -A planned=([http.port]="${API_URL##*:}")
-  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
-  if is_one_of "${HOST}" "${SERVERS[@]}"; then
-    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
-  fi
-  for key in "${!planned[@]}"; do
-    variable="PGEDGE_${key/./__}"
-    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
-    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
-      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
-        'correct the inventory, and compile again'
-    fi
-  done
-}
-
-# Prints where a container's configuration file is on this host, or nothing.
-get_config_path() {
-  local container="$1"
-  local path mounts
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
-  if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  map_container_paths "${mounts}" <<<"${path}"
-}
-
-has_data_dir_among() {
-  local sources="$1"
-  local data_dir source resolved
-  data_dir=$(realpath -m -- "${DATA_DIR}")
-  while IFS= read -r source; do
-    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
-  done <<<"${sources}"
-  return 1
-}
-
-# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
-stop_service() {
-  # Change: docker service scale ${SERVICE}=0
-  run docker_retry service scale --detach "${SERVICE}=0"
-  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
-  kill_containers
-}
-
-# While Swarm replaces a task, it can miss that the service was scaled down, and would start the task 5 s later.
-cancel_tasks() {
-  local tasks
-  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
-  if [[ -z "${tasks}" ]]; then
-    echo stopped
-  else
-    run docker_once service scale --detach "${SERVICE}=0"
-    echo scheduled
-  fi
-}
-
-# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
-kill_containers() {
-  local containers id
-  containers=$(get_containers)
-  # Change: docker kill <container> (of ${SERVICE})
-  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
-  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
-}
-
-# Prints `held` if this Swarm controls another host and keeps its Control Plane stopped.
-probe_remote_hold() {
-  local host="$1"
-  local replicas node_state
-  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
-  if [[ "${replicas}" != 0 ]]; then
-    echo "its replica count is ${replicas}"
-    return
-  fi
-  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
-  if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
-}
-
-# The mark tells other hosts that a recovery is in progress. It is a node label.
-set_recovery_mark() {
-  local node
-  node=$(get_docker_info .Swarm.NodeID)
-  # Change: docker node update --availability active --label-add plan.recovery=<recovery> <node>
-  run docker_retry node update --availability active --label-add "plan.recovery=${RUN_DIR##*/}" "${node}"
-}
-
-require_deployable_stack() {
-  local file="$1"
-  local fix stack service services paths path environment
-  path=$(get_stack_file)
-  fix="save a corrected stack file as ${path}, then run this script again"
-  if is_new_machine_view; then fix="correct ${path}, take a backup, then run this script again"; fi
-  if grep -qE '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"; then
-    die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
-  fi
-  stack=$(read_stack_file "${file}")
-  service=$(get_own_stack_path)
-  services=$(cut -f 1 <<<"${stack}" | sed -n 's,^\(/services/[^/]*\)/.*,\1,p')
-  if [[ -n "${services}" ]] && ! is_listed "${service}" "${services}"; then
-    die 78 "the stack file has no service ${service##*/}" "${fix}"
-  fi
-
-  paths=$(list_stack_files "${stack}")
-  while IFS= read -r path; do
-    if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
-  done <<<"${paths}"
-  require_valid_stack_syntax "${file}" "${paths}" "${fix}"
-  require_external_objects "${stack}"
-  require_mount_sources "${stack}"
-  environment=$(list_stack_environment "${stack}")
-  require_planned_environment "${environment}" "${fix}"
-  require_stack_image "${stack}"
-}
-
-# Docker can check a stack file since release 23, but only if the files that it names are installed.
-require_valid_stack_syntax() {
-  local file="$1" paths="$2" fix="$3"
-  local deployed path text error status=0 unknown_flag=125
-  deployed=$(get_stack_file)
-  while IFS= read -r path; do
-    if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
-  done <<<"${paths}"
-  deployed=$(get_existing_parent "${deployed%/*}")
-  text=$(add_stack_version "${file}")
-  error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
-  if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
-}
-
-# They are stored in the Swarm, and are lost with it.
-require_external_objects() {
-  local stack="$1"
-  local objects kind name
-  objects=$(list_external_objects "${stack}")
-  while read -r kind name; do
-    if [[ -z "${kind}" ]]; then continue; fi
-    if is_new_machine_view || ! docker_once "${kind}" inspect "${name}" >/dev/null 2>&1; then
-      die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
-        "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
-    fi
-  done <<<"${objects}"
-}
-
-# Swarm rejects a task whose bind mount has no source.
-require_mount_sources() {
-  local stack="$1"
-  local paths path directories
-  paths=$(list_stack_mounts "${stack}")
-  directories=$(get_recorded '.directories[]')
-  while IFS= read -r path; do
-    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
-      continue
-    elif [[ -n "${ARCHIVE_DIR:-}" ]] && grep -qxF -- "${path}" <<<"${directories}"; then
-      continue
-    elif [[ -e "${path}" ]]; then
-      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
-    else
-      require_file "${path}" "${SERVICE}"
-    fi
-  done <<<"${paths}"
-}
-
-require_planned_environment() {
-  local environment="$1" fix="$2"
-  local host_id running changed
-  host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
-  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # Swarm fills in templates
-    die 78 "the stack file starts ${HOST} as ${host_id}" "${fix}"
-  fi
-  require_planned_ports 'the stack file' "${environment}" ''
-
-  # A hold sets the etcd mode. Values are not shown, because they may be passwords.
-  running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
-  if [[ -z "${ARCHIVE_DIR:-}" || -z "${running}" ]]; then return; fi
-  if changed=$(grep -vxFf <(printf '%s\n' "${environment}") <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
-    warn "the stack file does not set ${changed} as in the Control Plane that was running"
-  fi
-}
-
-# Prints the tag of an image reference.
-get_image_tag() {
-  local name="${1%@*}"
-  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
-}
-
-require_stack_image() {
-  local stack="$1"
-  local image running tag
-  image=$(get_stack_image "${stack}")
-  if [[ -z "${image}" ]]; then return; fi
-  running=$(get_recorded .image)
-  if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
-    tag=$(get_image_tag "${image}")
-    require_version_of_backup 'the stack file' "${tag}"
-  fi
-
-  if { ! is_new_machine_view && has_image "${image}"; } || is_in_registry "${image}"; then
-    return
-  elif has_image "${image}"; then
-    warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
-  else
-    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
-      "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
-  fi
-}
-
-has_image() {
-  local image="$1"
-  docker_once image inspect "${image}" >/dev/null 2>&1
-}
-
-# The daemon asks, because it has the proxy and the registry settings that a pull would use.
-is_in_registry() {
-  local image="$1"
-  http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
-}
-
-# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
-# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
-read_stack_file() {
-  local file="$1"
-  awk '
-    function get_path(   level, path) {
-      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
-      return path
-    }
-    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
-    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
-    function is_overridden(entry) { return merged[entry] in explicit }
-    function add_alias(anchor,   last, entry, tail, parts) {
-      last = count
-      for (entry = 1; entry <= last; entry++) {
-        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
-        tail = substr(paths[entry], length(anchor) + 1)
-        split(tail, parts, "/")
-        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
-      }
-    }
-    function add_key(key) {
-      while (!flow && depth && columns[depth] >= column) depth--
-      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
-    }
-    function take_scalar(   text) {
-      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
-      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
-      else {
-        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
-        text = take(RSTART > 1 ? RSTART - 1 : 1)
-        sub(/[ \t]+$/, "", text)
-        return text
-      }
-      return substr(text, 2, length(text) - 2)
-    }
-    function interpolate(text,   result, found) {
-      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
-        found = substr(text, RSTART + 1, RLENGTH - 1)
-        result = result substr(text, 1, RSTART - 1)
-        text = substr(text, RSTART + RLENGTH)
-        if (found == "$") result = result found
-        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
-      }
-      return result text
-    }
-
-    { sub(/\r$/, ""); rest = $0 }
-    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
-    {
-      text_column = 0
-      while (match(rest, /[^ \t]/)) {
-        take(RSTART - 1)
-        column = length($0) - length(rest) + 1
-        if (rest ~ /^#/) next
-        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
-        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
-        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
-        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
-        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
-        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
-        else {
-          scalar = take_scalar()
-          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
-        }
-      }
-    }
-    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
-  ' "${file}"
-}
-
-# Prints the values at the paths that match an extended regular expression.
-get_stack_values() {
-  local stack="$1" pattern="$2"
-  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
-}
-
-get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
-
-get_stack_image() {
-  local stack="$1"
-  local service
-  service=$(get_own_stack_path)
-  get_stack_values "${stack}" "${service}/image" | tail -n 1
-}
-
-# Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
-resolve_stack_paths() {
-  local file path
-  file=$(get_stack_file)
-  while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then path="${file%/*}/${path}"; fi
-    realpath --canonicalize-missing --no-symlinks -- "${path}"
-  done
-}
-
-# Prints the files without which "docker stack deploy" fails.
-list_stack_files() {
-  local stack="$1"
-  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
-}
-
-# Prints the paths on the host that this host's service mounts. Other sources are named volumes.
-list_stack_mounts() {
-  local stack="$1"
-  local service
-  service=$(get_own_stack_path)
-  {
-    get_stack_values "${stack}" "${service}/volumes" | sed -n 's/:.*//p'
-    get_stack_values "${stack}" "${service}/volumes/source"
-  } | sed -n '/^[./]/p' | resolve_stack_paths
-}
-
-# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
-list_external_objects() {
-  local stack="$1"
-  awk -F '\t' '
-    { split($1, key, "/"); object = key[2] " " key[3] }
-    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
-    key[2] !~ /^(secrets|configs|networks)$/ { next }
-    key[4] == "external" && $2 != "false" { external[object] = key[3] }
-    key[4] == "name" || key[5] == "name" { names[object] = $2 }
-    END {
-      for (object in external) {
-        name = (object in names) ? names[object] : external[object]
-        if (object in used) print substr(object, 1, index(object, " ") - 2), name
-      }
-    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
-}
-
-# Prints NAME=VALUE for the variables of this host's service. Of two with the same name, the later one counts.
-list_stack_environment() {
-  local stack="$1"
-  local service paths path file
-  service=$(get_own_stack_path)
-  paths=$(get_stack_values "${stack}" "${service}/env_file" | resolve_stack_paths)
-  while IFS= read -r path; do
-    if [[ -n "${path}" ]] && file=$(locate_file "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
-  done <<<"${paths}"
-  awk -F '\t' -v path="${service}/environment" '
-    $1 == path { print $2 }
-    index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
-}
-
-require_stack_source() {
-  local reason="$1"
-  local file
-  file=$(get_stack_file)
-  find_stack_source "${file}"
-  if [[ ! -s "${STACK_SOURCE}" ]]; then
-    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${file}, then run this script again"
-  fi
-  require_deployable_stack "${STACK_SOURCE}"
-}
-
-# Sets STACK_SOURCE to the stack file on this machine, or else the one in the restored backup, or else the one in the
-# latest archive that has any.
-find_stack_source() {
-  local file="$1"
-  local backups backup
-  for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
-    if [[ -s "${STACK_SOURCE}" ]]; then return; fi
-  done
-  backups=$(list_backup_files)
-  while IFS= read -r backup; do
-    if [[ "${backup}" == *.tar ]] && tar -xOf "${backup}" --occurrence stack.yaml >/dev/null 2>&1; then
-      open_backup "${backup}" "${SCRATCH}/latest"
-      STACK_SOURCE="${SCRATCH}/latest/stack.yaml" ARCHIVE_DIR="${ARCHIVE_DIR:-${SCRATCH}/latest}"
-      return
-    fi
-  done <<<"${backups}"
-}
-
-get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
-
-# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that none
-# starts before its data is in place.
-create_swarm() {
-  local node_state address node stack_file
-  stack_file=$(get_stack_file)
-  pull_missing_image
-  install_archived_files
-  # When: the stack file is missing
-  # Change: write ${STACK_FILE} (from the backup)
-  if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
-  set_marker deploying
-  load_docker_info # this machine may have just left a Swarm
-  node_state=$(get_docker_info .Swarm.LocalNodeState)
-  if [[ "${node_state}" == 'inactive' ]]; then
-    address=$(get_advertise_address)
-    # Irreversible: docker swarm init --advertise-addr <address>
-    run docker_once swarm init --advertise-addr "${address}"
-  fi
-  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
-  load_docker_info
-  node=$(get_docker_info .Swarm.NodeID)
-  # Change: docker node update --availability drain <node>
-  run docker_retry node update --availability drain "${node}"
-  # Change: docker stack deploy --resolve-image never --compose-file - ${STACK}
-  run deploy_stack "${stack_file}"
-  scale_down_hosts "${HOSTS[@]}"
-  pin_service "${SERVICE}" "${node}"
-  run touch -- plan-recovery/new-swarm
-  run rm -- "${RUN_DIR}/deploying"
-}
-
-# Swarm would pull it only in phase 4, while the databases are down.
-pull_missing_image() {
-  local stack image
-  stack=$(read_stack_file "${STACK_SOURCE}")
-  image=$(get_stack_image "${stack}")
-  # When: the image is not on this machine
-  if [[ -n "${image}" ]] && ! has_image "${image}"; then
-    # Change: docker pull <image>
-    run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
-  fi
-}
-
-# There may be no registry. Relative paths start at the file's directory.
-deploy_stack() (
-  local file="$1"
-  local text
-  text=$(add_stack_version "${file}")
-  cd -- "${file%/*}/"
-  with_timeout "${DEADLINE_SWARM}" 'docker' stack deploy --resolve-image never --compose-file - "${STACK}" <<<"${text}"
-)
-
-# Prints a stack file with the version line that Docker 20.10 needs.
-add_stack_version() {
-  local file="$1"
-  cat -- "${file}"
-  if ! grep -qE '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
 }
 
 # ---- runtime: the same in every script

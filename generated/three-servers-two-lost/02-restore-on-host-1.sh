@@ -20,10 +20,10 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   stage_restored_data:  [rarely, if phase 1 has not restored it yet]
-#     943   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
-#     389   {chown,chmod,chcon} ... $RUN_DIR/half
+#    1241   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
+#     227   {chown,chmod,chcon} ... $RUN_DIR/half
 #   swap_data:
-#     349   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
+#     187   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
 #     120   mv $RUN_DIR/new etcd
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -123,168 +123,6 @@ swap_data() {
 }
 
 # ---- functions
-
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
-load_checkpoint() {
-  local key value
-  declare -gA CHECKPOINT=()
-  if [[ ! -s plan-recovery/seal ]]; then
-    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
-  fi
-  while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
-  if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
-    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
-  fi
-  RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
-  if is_abandoned || ! has_marker id; then
-    die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
-  fi
-  RECOVERY_ID=$(<"${RUN_DIR}/id")
-  debug "Continuing recovery ${RECOVERY_ID}"
-  require_matching_incident
-}
-
-# The checkpoint is valid for one hour, on the same boot, while the original data is unchanged.
-require_valid_checkpoint() {
-  local uptime original digest
-  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  uptime=$(get_uptime)
-  if [[ "${CHECKPOINT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
-    die 78 'this machine has rebooted since phase 1' "${fix}"
-  elif ((uptime - CHECKPOINT[up] >= 3600)); then
-    die 78 'the phase 1 checkpoint is more than an hour old' "${fix}"
-  fi
-
-  require_service_stopped
-  original=$(get_original_data_dir)
-  lock_etcd_database "${original}/member/snap/db"
-  digest=$(get_data_digest "${original}")
-  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then
-    die 78 "the data in ${original} has changed since phase 1" "${fix}"
-  fi
-  require_renamable_data
-}
-
-# Holds etcd's own file lock until the script exits, so that no etcd can start on this database.
-lock_etcd_database() {
-  local file="$1"
-  local descriptor
-  if [[ ! -e "${file}" ]]; then return; fi
-  exec {descriptor}<"${file}"
-  if ! flock --timeout "${DEADLINE_STOP}" "${descriptor}"; then
-    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
-  fi
-}
-
-# If a survivor of phase 1 has gone silent and this recovery did not stop it, someone else may be recovering it.
-require_no_rival_recovery() {
-  local host
-  for host in ${CHECKPOINT[survivors]}; do
-    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
-      'running|held' probe_survivor "${host}"; then
-      die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
-        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
-    fi
-  done
-}
-
-probe_survivor() {
-  local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
-}
-
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
-  require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
-require_credentials() {
-  local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
 
 get_existing_parent() {
   local path="$1"
@@ -396,21 +234,6 @@ set_owner() {
   fi
 }
 
-# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
-# earlier restore had, even on a rebuilt machine.
-restore_snapshot() {
-  local file="$1" directory="$2"
-  local size cluster_token
-  local -a options=("${@:3}")
-  cluster_token="${PLAN}.$(openssl rand -hex 6)"
-  size=$(stat -L -c %s -- "${file}")
-  # A raw copy of member/snap/db has no checksum.
-  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
-  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
-    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
-    --initial-cluster-token "${cluster_token}" "${options[@]}"
-}
-
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -427,142 +250,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
-get_revision_from_peer() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                   it has a leader
-#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
-#   uninitialized             it has no data
-#   unreachable               no port accepts a connection, which does not prove that it is off
-#   unknown                   a port is open, but there is no usable answer
-probe_server() {
-  local host="$1"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # Its certificate may not cover its new address yet.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
-    if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
-      return
-    fi
-  done
-  echo unreachable
-}
-
-probe_server_at() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='unknown' voters revision
-  has_leader=$(probe_leader "${client_url}")
-  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
-
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters}"
-  else
-    echo "${api_state}"
-  fi
-}
-
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
-  local answers answer host state revision voters
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if (($# == 0)); then return; fi
-  answers=$(
-    for host in "$@"; do
-      {
-        answer=$(probe_server "${host}") || answer='unknown'
-        echo "${host} ${answer}"
-      } &
-    done
-    wait
-  )
-  while read -r host state revision voters; do
-    STATE_OF["${host}"]="${state}"
-    REVISION_OF["${host}"]="${revision:-unknown}"
-    VOTERS_OF["${host}"]="${voters}"
-    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
-  done <<<"${answers}"
-}
-
-# Prints the surveyed servers that are in a state, apart from this host.
-get_other_servers_in() {
-  local state="$1"
-  local host
-  for host in "${OTHER_SERVERS[@]}"; do
-    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
-  done | paste -sd ' '
 }
 
 # Prints the IP addresses of a host name or address.
@@ -625,105 +312,6 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -799,181 +387,6 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
-}
-
-# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
-# stopped member with intact data. `voters` is the member list that the server reports, or null.
-get_quorum_rule() {
-  cat <<'JQ'
-def quorum_size: length / 2 | floor + 1;
-def ids_in(states): map(select(.state | IN(states)).id);
-
-# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
-def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
-
-# Counts the voters that can run, in the list that comes closest to a majority.
-def count_voters:
-  ids_in("running", "startable") as $can_run
-  | reported_voter_lists
-  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-    | .missing = .required - (.available | length))
-  | min_by(.missing);
-
-# `hosts` are the servers that the verdict is due to.
-def assess_quorum:
-  count_voters as $count
-  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-    else {verdict: "lost", hosts: $count.available} end
-  | . + ($count | {required, missing,
-      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-JQ
-}
-
-# Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
-assess_survey() {
-  local rule host result
-  rule=$(get_quorum_rule)
-  result=$(
-    for host in "${SERVERS[@]}"; do
-      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq -Rnr "${rule}"'
-      [inputs | split(" ") as [$id, $state, $voters]
-        | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
-      | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"'
-  )
-  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
-}
-
-# Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
-require_no_other_cluster() {
-  local revision
-  require_silent_former_addresses
-  require_no_leader "${OTHER_SERVERS[@]}"
-  require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
-  if ! has_marker started; then
-    revision=$(<"${RUN_DIR}/revision")
-    require_highest_revision "${revision}"
-  fi
-}
-
-# Surveys the servers, and exits if one has a leader or might have one.
-require_no_leader() {
-  local host
-  survey_servers "$@"
-  if is_one_of unknown "${STATE_OF[@]}"; then
-    sleep 2 # a server may be starting or stopping right now
-    survey_servers "$@"
-  fi
-  assess_survey
-  host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
-    die 78 "${host} has a leader: continuing would cause split brain" \
-      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
-  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
-    die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down, or replace a destroyed one with bash recover.sh --gone HOST. If ${host} was recovered, run the recover.sh of its bundle here"
-  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
-    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
-      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
-  fi
-}
-
-# Exits unless too few of the surveyed servers can run to elect a leader.
-require_no_majority() {
-  local fix="$1"
-  assess_survey
-  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
-  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
-}
-
-# A server that this bundle does not know cannot be probed, fenced or kept stopped.
-require_known_server() {
-  local name="$1"
-  if ! is_one_of "${name}" "${SERVERS[@]}"; then
-    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add it to the inventory and compile again'
-  fi
-}
-
-# Exits if another running server has, or might have, newer data than this revision.
-require_highest_revision() {
-  local revision="$1"
-  local host first=''
-  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  for host in $(get_other_servers_in running); do
-    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
-      die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
-    elif ((${REVISION_OF["${host}"]} > revision)); then
-      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
-    fi
-  done
-}
-
-# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
-require_silent_former_addresses() {
-  local host former url listening
-  local -A host_at=()
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
-    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
-    host_at["${url}"]="${host}"
-  done
-  if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
-  if [[ -n "${listening}" ]]; then
-    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
-      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
-  fi
-}
-
-# Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
-stage_restored_data() {
-  local -a restore_options=("$@")
-  local staging="${RUN_DIR}/half"
-  run rm -rf -- "${staging:?}"
-  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db ... --initial-cluster ${HOST}=${PEER_URL} ... $*
-  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
-  set_owner "${staging}"
-  run find "${staging}" -exec sync -- '{}' +
-  run mv -T -- "${staging}" "${RUN_DIR}/new"
-}
-
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-is_abandoned() { has_marker undone || has_marker superseded; }
-
-exit_already_done() {
-  info "Already done. Next: ${NEXT}"
-  exit 0
-}
-
-exit_if_done() {
-  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
-}
-
-require_matching_incident() {
-  local number="${RUN_DIR##*-}"
-  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
-    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
-  fi
 }
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
@@ -1104,6 +517,368 @@ require_base_tools() {
   require_version 1.1 openssl version
   if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+require_silent_former_addresses() {
+  local host former url listening
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
+    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
+      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+  fi
+}
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
+# earlier restore had, even on a rebuilt machine.
+restore_snapshot() {
+  local file="$1" directory="$2"
+  local size cluster_token
+  local -a options=("${@:3}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)"
+  size=$(stat -L -c %s -- "${file}")
+  # A raw copy of member/snap/db has no checksum.
+  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
+  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
+    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
+    --initial-cluster-token "${cluster_token}" "${options[@]}"
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+probe_server() {
+  local host="$1"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
+    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='unknown' voters revision
+  has_leader=$(probe_leader "${client_url}")
+  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local answers answer host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if (($# == 0)); then return; fi
+  answers=$(
+    for host in "$@"; do
+      {
+        answer=$(probe_server "${host}") || answer='unknown'
+        echo "${host} ${answer}"
+      } &
+    done
+    wait
+  )
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+# Prints the surveyed servers that are in a state, apart from this host.
+get_other_servers_in() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
 
@@ -1243,6 +1018,231 @@ probe_remote_hold() {
   fi
   node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
   if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
+}
+
+# Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
+load_checkpoint() {
+  local key value
+  declare -gA CHECKPOINT=()
+  if [[ ! -s plan-recovery/seal ]]; then
+    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
+  fi
+  while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
+  if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
+    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+  fi
+  RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
+  if is_abandoned || ! has_marker id; then
+    die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  debug "Continuing recovery ${RECOVERY_ID}"
+  require_matching_incident
+}
+
+# The checkpoint is valid for one hour, on the same boot, while the original data is unchanged.
+require_valid_checkpoint() {
+  local uptime original digest
+  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  uptime=$(get_uptime)
+  if [[ "${CHECKPOINT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 'this machine has rebooted since phase 1' "${fix}"
+  elif ((uptime - CHECKPOINT[up] >= 3600)); then
+    die 78 'the phase 1 checkpoint is more than an hour old' "${fix}"
+  fi
+
+  require_service_stopped
+  original=$(get_original_data_dir)
+  lock_etcd_database "${original}/member/snap/db"
+  digest=$(get_data_digest "${original}")
+  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then
+    die 78 "the data in ${original} has changed since phase 1" "${fix}"
+  fi
+  require_renamable_data
+}
+
+# Holds etcd's own file lock until the script exits, so that no etcd can start on this database.
+lock_etcd_database() {
+  local file="$1"
+  local descriptor
+  if [[ ! -e "${file}" ]]; then return; fi
+  exec {descriptor}<"${file}"
+  if ! flock --timeout "${DEADLINE_STOP}" "${descriptor}"; then
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
+  fi
+}
+
+# If a survivor of phase 1 has gone silent and this recovery did not stop it, someone else may be recovering it.
+require_no_rival_recovery() {
+  local host
+  for host in ${CHECKPOINT[survivors]}; do
+    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
+      'running|held' probe_survivor "${host}"; then
+      die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
+    fi
+  done
+}
+
+probe_survivor() {
+  local host="$1"
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
+}
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+is_abandoned() { has_marker undone || has_marker superseded; }
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
+exit_if_done() {
+  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
+}
+
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
+# stopped member with intact data. `voters` is the member list that the server reports, or null.
+get_quorum_rule() {
+  cat <<'JQ'
+def quorum_size: length / 2 | floor + 1;
+def ids_in(states): map(select(.state | IN(states)).id);
+
+# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+# Counts the voters that can run, in the list that comes closest to a majority.
+def count_voters:
+  ids_in("running", "startable") as $can_run
+  | reported_voter_lists
+  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+    | .missing = .required - (.available | length))
+  | min_by(.missing);
+
+# `hosts` are the servers that the verdict is due to.
+def assess_quorum:
+  count_voters as $count
+  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+    else {verdict: "lost", hosts: $count.available} end
+  | . + ($count | {required, missing,
+      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+JQ
+}
+
+# Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
+assess_survey() {
+  local rule host result
+  rule=$(get_quorum_rule)
+  result=$(
+    for host in "${SERVERS[@]}"; do
+      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
+    done | jq -Rnr "${rule}"'
+      [inputs | split(" ") as [$id, $state, $voters]
+        | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+      | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"'
+  )
+  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
+}
+
+# Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
+require_no_other_cluster() {
+  local revision
+  require_silent_former_addresses
+  require_no_leader "${OTHER_SERVERS[@]}"
+  require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
+  if ! has_marker started; then
+    revision=$(<"${RUN_DIR}/revision")
+    require_highest_revision "${revision}"
+  fi
+}
+
+# Surveys the servers, and exits if one has a leader or might have one.
+require_no_leader() {
+  local host
+  survey_servers "$@"
+  if is_one_of unknown "${STATE_OF[@]}"; then
+    sleep 2 # a server may be starting or stopping right now
+    survey_servers "$@"
+  fi
+  assess_survey
+  host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+    die 78 "${host} has a leader: continuing would cause split brain" \
+      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
+  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
+    die 78 "${host} has a leader: quorum is not lost" \
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --gone HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
+    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+  fi
+}
+
+# Exits unless too few of the surveyed servers can run to elect a leader.
+require_no_majority() {
+  local fix="$1"
+  assess_survey
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
+}
+
+# A server that this bundle does not know cannot be probed, fenced or kept stopped.
+require_known_server() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory and compile again'
+  fi
+}
+
+# Exits if another running server has, or might have, newer data than this revision.
+require_highest_revision() {
+  local revision="$1"
+  local host first=''
+  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
+  for host in $(get_other_servers_in running); do
+    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "could not read the revision of ${host}, which may have newer data" \
+        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+    elif ((${REVISION_OF["${host}"]} > revision)); then
+      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+    fi
+  done
+}
+
+# Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
+stage_restored_data() {
+  local -a restore_options=("$@")
+  local staging="${RUN_DIR}/half"
+  run rm -rf -- "${staging:?}"
+  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db ... --initial-cluster ${HOST}=${PEER_URL} ... $*
+  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
+  set_owner "${staging}"
+  run find "${staging}" -exec sync -- '{}' +
+  run mv -T -- "${staging}" "${RUN_DIR}/new"
 }
 
 # ---- runtime: the same in every script

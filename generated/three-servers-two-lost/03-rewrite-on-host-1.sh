@@ -26,21 +26,21 @@
 #     177   etcdctl alarm disarm  [rarely, if etcd had reached its quota]
 #     143   etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)
 #   hold_promotions:  [if a database node has replicas]
-#    1425   etcdctl put plan-recovery/holds/<node> ...
-#    1427   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
-#    1430   etcdctl del --prefix /patroni/<node>/members/
-#    1432   etcdctl del /patroni/<node>/failover
-#    1452   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1454   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1580   etcdctl put plan-recovery/holds/<node> ...
+#    1582   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)
+#    1585   etcdctl del --prefix /patroni/<node>/members/
+#    1587   etcdctl del /patroni/<node>/failover
+#    1607   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1609   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
 #   reissue_server_certificate:  [rarely, if this host has moved]
-#    1104   write certificates/etcd-server.crt...  (signed for the new address; the original is kept)
+#    1495   write certificates/etcd-server.crt...  (signed for the new address; the original is kept)
 #   repoint_instances:  [rarely, if this host has moved]
-#    1150   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    1536   docker stop <container>  (of that instance, if it is running)
+#    1518   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
+#    1120   docker stop <container>  (of that instance, if it is running)
 #   invalidate_auth_tokens:
 #     153   etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)
 #   stop_restored_etcd:
-#     444   {chown,chmod,chcon} ... etcd
+#     268   {chown,chmod,chcon} ... etcd
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -186,182 +186,6 @@ stop_restored_etcd() {
 
 # ---- functions
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
-load_checkpoint() {
-  local key value
-  declare -gA CHECKPOINT=()
-  if [[ ! -s plan-recovery/seal ]]; then
-    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
-  fi
-  while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
-  if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
-    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
-  fi
-  RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
-  if is_abandoned || ! has_marker id; then
-    die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
-  fi
-  RECOVERY_ID=$(<"${RUN_DIR}/id")
-  debug "Continuing recovery ${RECOVERY_ID}"
-  require_matching_incident
-}
-
-# The checkpoint is valid for one hour, on the same boot, while the original data is unchanged.
-require_valid_checkpoint() {
-  local uptime original digest
-  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  uptime=$(get_uptime)
-  if [[ "${CHECKPOINT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
-    die 78 'this machine has rebooted since phase 1' "${fix}"
-  elif ((uptime - CHECKPOINT[up] >= 3600)); then
-    die 78 'the phase 1 checkpoint is more than an hour old' "${fix}"
-  fi
-
-  require_service_stopped
-  original=$(get_original_data_dir)
-  lock_etcd_database "${original}/member/snap/db"
-  digest=$(get_data_digest "${original}")
-  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then
-    die 78 "the data in ${original} has changed since phase 1" "${fix}"
-  fi
-  require_renamable_data
-}
-
-# Holds etcd's own file lock until the script exits, so that no etcd can start on this database.
-lock_etcd_database() {
-  local file="$1"
-  local descriptor
-  if [[ ! -e "${file}" ]]; then return; fi
-  exec {descriptor}<"${file}"
-  if ! flock --timeout "${DEADLINE_STOP}" "${descriptor}"; then
-    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
-  fi
-}
-
-require_previous_phase() {
-  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
-    die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
-  fi
-  if ! is_data_set_aside; then
-    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
-  elif [[ ! -d etcd/member/wal ]]; then
-    die 78 'the restored etcd/ is missing or incomplete' \
-      "roll back with ${UNDO_SCRIPT}, then run ${PREPARE_SCRIPT} again"
-  fi
-}
-
-# If a survivor of phase 1 has gone silent and this recovery did not stop it, someone else may be recovering it.
-require_no_rival_recovery() {
-  local host
-  for host in ${CHECKPOINT[survivors]}; do
-    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
-      'running|held' probe_survivor "${host}"; then
-      die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
-        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
-    fi
-  done
-}
-
-probe_survivor() {
-  local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
-}
-
-is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
-
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
-  require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
-require_credentials() {
-  local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -451,119 +275,6 @@ set_owner() {
   fi
 }
 
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-etcdctl_within() {
-  local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
-get_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
-
-require_only_voter() {
-  local voters
-  voters=$(get_voters)
-  if [[ "${voters}" != "${HOST}" ]]; then
-    die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
-      "roll back with ${UNDO_SCRIPT}, then start again with ${PREPARE_SCRIPT}"
-  fi
-}
-
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
-}
-
-# Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
-# loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
-start_temporary_etcd() {
-  local directory="$1" listen_url="$2" client_url="$3"
-  local certificates="${ETCDCTL_CACERT%/*}" megabytes
-  local -a arguments=(
-    --data-dir "${directory}" --name "${HOST}" "${@:4}"
-    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
-    --listen-peer-urls 'https://127.0.0.1:32380'
-    --trusted-ca-file "${certificates}/ca.crt"
-    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
-    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
-    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
-    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
-    --heartbeat-interval 20 --election-timeout 200
-  )
-  megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
-  debug "run: etcd ${arguments[*]}"
-  etcd "${arguments[@]}" >"${RUN_DIR}/etcd.log" 2>&1 &
-  ETCD_PID="$!"
-  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
-  export ETCDCTL_ENDPOINTS="${client_url}"
-  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${RUN_DIR}/etcd.log" \
-    'ready|exited|denied' probe_temporary_etcd
-  if [[ "${LAST_STATE}" == 'denied' ]]; then
-    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
-      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
-  fi
-  [[ "${LAST_STATE}" == 'ready' ]]
-}
-
-probe_temporary_etcd() {
-  local error
-  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
-    echo exited
-  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
-    echo starting
-  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
-    echo ready
-  elif is_login_denied "${error}"; then
-    echo denied
-  else
-    debug "${error}"
-    echo unknown
-  fi
-}
-
-# etcdctl has no exit status for this.
-is_login_denied() {
-  local error="$1"
-  [[ "${error}" == *'authentication failed'* ]]
-}
-
-# Prints the first fatal error in the log of the temporary etcd, if there is one.
-get_etcd_failure() {
-  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
-    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${RUN_DIR}/etcd.log"
-}
-
-# etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.
-stop_temporary_etcd() {
-  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
-  kill -KILL "${ETCD_PID}" || true
-  wait "${ETCD_PID}" || true
-  ETCD_PID=''
-} 2>/dev/null
-
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -580,142 +291,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
-get_revision_from_peer() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                   it has a leader
-#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
-#   uninitialized             it has no data
-#   unreachable               no port accepts a connection, which does not prove that it is off
-#   unknown                   a port is open, but there is no usable answer
-probe_server() {
-  local host="$1"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # Its certificate may not cover its new address yet.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
-    if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
-      return
-    fi
-  done
-  echo unreachable
-}
-
-probe_server_at() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='unknown' voters revision
-  has_leader=$(probe_leader "${client_url}")
-  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
-
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters}"
-  else
-    echo "${api_state}"
-  fi
-}
-
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
-  local answers answer host state revision voters
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if (($# == 0)); then return; fi
-  answers=$(
-    for host in "$@"; do
-      {
-        answer=$(probe_server "${host}") || answer='unknown'
-        echo "${host} ${answer}"
-      } &
-    done
-    wait
-  )
-  while read -r host state revision voters; do
-    STATE_OF["${host}"]="${state}"
-    REVISION_OF["${host}"]="${revision:-unknown}"
-    VOTERS_OF["${host}"]="${voters}"
-    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
-  done <<<"${answers}"
-}
-
-# Prints the surveyed servers that are in a state, apart from this host.
-get_other_servers_in() {
-  local state="$1"
-  local host
-  for host in "${OTHER_SERVERS[@]}"; do
-    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
-  done | paste -sd ' '
 }
 
 # Prints the IP addresses of a host name or address.
@@ -778,105 +353,6 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -952,237 +428,6 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
-}
-
-# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
-# stopped member with intact data. `voters` is the member list that the server reports, or null.
-get_quorum_rule() {
-  cat <<'JQ'
-def quorum_size: length / 2 | floor + 1;
-def ids_in(states): map(select(.state | IN(states)).id);
-
-# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
-def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
-
-# Counts the voters that can run, in the list that comes closest to a majority.
-def count_voters:
-  ids_in("running", "startable") as $can_run
-  | reported_voter_lists
-  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-    | .missing = .required - (.available | length))
-  | min_by(.missing);
-
-# `hosts` are the servers that the verdict is due to.
-def assess_quorum:
-  count_voters as $count
-  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-    else {verdict: "lost", hosts: $count.available} end
-  | . + ($count | {required, missing,
-      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-JQ
-}
-
-# Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
-assess_survey() {
-  local rule host result
-  rule=$(get_quorum_rule)
-  result=$(
-    for host in "${SERVERS[@]}"; do
-      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq -Rnr "${rule}"'
-      [inputs | split(" ") as [$id, $state, $voters]
-        | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
-      | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"'
-  )
-  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
-}
-
-# Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
-require_no_other_cluster() {
-  local revision
-  require_silent_former_addresses
-  require_no_leader "${OTHER_SERVERS[@]}"
-  require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
-  if ! has_marker started; then
-    revision=$(<"${RUN_DIR}/revision")
-    require_highest_revision "${revision}"
-  fi
-}
-
-# Surveys the servers, and exits if one has a leader or might have one.
-require_no_leader() {
-  local host
-  survey_servers "$@"
-  if is_one_of unknown "${STATE_OF[@]}"; then
-    sleep 2 # a server may be starting or stopping right now
-    survey_servers "$@"
-  fi
-  assess_survey
-  host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
-    die 78 "${host} has a leader: continuing would cause split brain" \
-      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
-  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
-    die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down, or replace a destroyed one with bash recover.sh --gone HOST. If ${host} was recovered, run the recover.sh of its bundle here"
-  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
-    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
-      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
-  fi
-}
-
-# Exits unless too few of the surveyed servers can run to elect a leader.
-require_no_majority() {
-  local fix="$1"
-  assess_survey
-  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
-  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
-}
-
-# A server that this bundle does not know cannot be probed, fenced or kept stopped.
-require_known_server() {
-  local name="$1"
-  if ! is_one_of "${name}" "${SERVERS[@]}"; then
-    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add it to the inventory and compile again'
-  fi
-}
-
-# Exits if another running server has, or might have, newer data than this revision.
-require_highest_revision() {
-  local revision="$1"
-  local host first=''
-  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  for host in $(get_other_servers_in running); do
-    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
-      die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
-    elif ((${REVISION_OF["${host}"]} > revision)); then
-      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
-    fi
-  done
-}
-
-# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
-require_silent_former_addresses() {
-  local host former url listening
-  local -A host_at=()
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
-    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
-    host_at["${url}"]="${host}"
-  done
-  if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
-  if [[ -n "${listening}" ]]; then
-    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
-      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
-  fi
-}
-
-# Succeeds if a certificate is valid for a host name or an IP address.
-covers_address() {
-  local certificate="$1" address="$2"
-  local verdict check='-checkhost'
-  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
-  # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
-  [[ "${verdict}" == *'does match'* ]]
-}
-
-is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
-
-# Other servers get a new certificate when they rejoin.
-# Change: write certificates/etcd-server.crt... (signed for the new address; the original is kept)
-reissue_server_certificate() { reissue_certificate certificates/etcd-server; }
-
-# Signs the key in PATH.key again, for the names in PATH.crt and this host's new address. The CA's key passes from etcd
-# to openssl through a pipe.
-reissue_certificate() {
-  local path="$1"
-  local names serial
-  names=$(openssl x509 -noout -ext subjectAltName -in "${path}.crt" | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
-  printf '%s\n' 'keyUsage=critical,digitalSignature,keyEncipherment' 'extendedKeyUsage=serverAuth,clientAuth' \
-    "subjectAltName=${names},IP:${ADDRESS}" >"${SCRATCH}/extensions"
-  if ! openssl x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" \
-    -out "${SCRATCH}/request" &>"${SCRATCH}/error"; then
-    die 75 "could not make a signing request from ${path}.crt and its key: $(<"${SCRATCH}/error")" \
-      'restore both files from a backup, then run this script again'
-  fi
-  serial=$(openssl rand -hex 15)
-  if ! get_stored_value /root_ca | jq -r '.key_pem | @base64d' \
-    | openssl x509 -req -in "${SCRATCH}/request" -extfile "${SCRATCH}/extensions" -sha256 -days 7300 \
-      -set_serial "0x${serial}" -CA certificates/ca.crt -CAkey /dev/stdin \
-      -out "${SCRATCH}/certificate" 2>"${SCRATCH}/error"; then
-    die 75 "could not sign ${path}.crt with the CA in etcd: $(<"${SCRATCH}/error")" 'run this script again'
-  fi
-  rewrite_file "${path}.crt" <"${SCRATCH}/certificate"
-}
-
-# Patroni cannot find etcd if the recovery host has moved, nor its own node if this host has.
-must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
-
-# The Control Plane corrects an instance's files only in an update, which needs a primary, which needs etcd. Patroni
-# reads the etcd members only when it starts.
-repoint_instances() {
-  local files file
-  files=$(list_patroni_configs)
-  while IFS= read -r file; do
-    if [[ -f "${file}" ]]; then repoint_instance "${file%/configs/*}" </dev/null; fi
-  done <<<"${files}"
-}
-
-repoint_instance() {
-  local directory="$1"
-  local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
-  corrected=$(replace_former_addresses . <"${file}")
-  if [[ "${corrected}" != "$(<"${file}")" ]]; then
-    run touch -- "${marker}"
-    corrected=$(admit_moved_hosts <<<"${corrected}")
-    # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
-    rewrite_file "${file}" <<<"${corrected}"
-  fi
-  if [[ ! -e "${marker}" ]]; then return 0; fi
-  renew_instance_certificate "${directory}"
-  restart_running_instance "${directory##*/}"
-  run rm -- "${marker}"
-}
-
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-is_abandoned() { has_marker undone || has_marker superseded; }
-
-exit_already_done() {
-  info "Already done. Next: ${NEXT}"
-  exit 0
-}
-
-exit_if_done() {
-  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
-}
-
-require_matching_incident() {
-  local number="${RUN_DIR##*-}"
-  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
-    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
-  fi
 }
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
@@ -1323,161 +568,500 @@ require_base_tools() {
   fi
 }
 
-# Prints the output of an etcdctl query, or exits.
-read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
-
-die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
-
-# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
-get_instances() {
-  local root values value
-  root="${KEY_ROOT-$(get_key_root 2>/dev/null || get_key_root)}" || die_etcd_unreadable
-  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
-  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
-    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
 }
 
-# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
-get_keys_below() {
-  local prefix="$1"
-  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
-    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
-    | from_entries'
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
-# Prints a line of JSON for each node that has replicas or is held:
-#   scope, database
-#   leader      the name in Patroni's leader key, or null
-#   timeline    the highest that Patroni knows of
-#   position    the last WAL position that a primary published
-#   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
-get_replicated_nodes() {
-  local instances keys hold
-  hold=$(get_hold_name)
-  instances=$(get_instances) || return
-  keys=$(get_keys_below /patroni/) || return
-  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
-    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
-      | {$scope, $id, timeline: .value.timeline?}] as $members
-    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
-      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
-    | ($members | map(select(.scope == $scope))) as $registered
-    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
-      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
-      position: ($keys["\($scope)/status"].optime? // null),
-      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
-    <<<"${instances} ${keys}"
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
 }
 
-get_hold_name() { echo plan-recovery-hold; }
-
-# Decides for each node with replicas whether the restored leader key can be trusted. It can only if this host's etcd
-# was running up to the loss, and the primary is not on a lost server.
-hold_promotions() {
-  local nodes node leader_host lost_hosts=''
-  nodes=$(get_replicated_nodes)
-  if [[ -z "${nodes}" ]]; then return 0; fi
-  if ! has_marker nodes; then record_restored_leaders <<<"${nodes}"; fi
-  if is_restored_data_current; then lost_hosts=$(get_fenced_servers); fi
-  while read -r node; do
-    leader_host=$(jq -r '.leader as $leader | .instances[] | select(.id == $leader).host' <<<"${node}")
-    if ! is_restored_data_current; then
-      hold_node "${node}" ''
-    elif [[ -n "${leader_host}" ]] && ! is_listed "${leader_host}" "${lost_hosts}"; then
-      quarantine_lost_replicas "${node}" "${lost_hosts}"
-    elif ! is_held "${node}"; then
-      hold_node "${node}" "${lost_hosts}"
-    fi </dev/null
-  done <<<"${nodes}"
+# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+require_silent_former_addresses() {
+  local host former url listening
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
+    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
+      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+  fi
 }
 
-is_restored_data_current() { [[ "${CHECKPOINT[current]:-}" == 'yes' ]] && ! is_from_backup; }
+# Succeeds if a certificate is valid for a host name or an IP address.
+covers_address() {
+  local certificate="$1" address="$2"
+  local verdict check='-checkhost'
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
+  [[ "${verdict}" == *'does match'* ]]
+}
 
-get_fenced_servers() {
+is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Signs the key in PATH.key again, for the names in PATH.crt and this host's new address. The CA's key passes from etcd
+# to openssl through a pipe.
+reissue_certificate() {
+  local path="$1"
+  local names serial
+  names=$(openssl x509 -noout -ext subjectAltName -in "${path}.crt" | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
+  printf '%s\n' 'keyUsage=critical,digitalSignature,keyEncipherment' 'extendedKeyUsage=serverAuth,clientAuth' \
+    "subjectAltName=${names},IP:${ADDRESS}" >"${SCRATCH}/extensions"
+  if ! openssl x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" \
+    -out "${SCRATCH}/request" &>"${SCRATCH}/error"; then
+    die 75 "could not make a signing request from ${path}.crt and its key: $(<"${SCRATCH}/error")" \
+      'restore both files from a backup, then run this script again'
+  fi
+  serial=$(openssl rand -hex 15)
+  if ! get_stored_value /root_ca | jq -r '.key_pem | @base64d' \
+    | openssl x509 -req -in "${SCRATCH}/request" -extfile "${SCRATCH}/extensions" -sha256 -days 7300 \
+      -set_serial "0x${serial}" -CA certificates/ca.crt -CAkey /dev/stdin \
+      -out "${SCRATCH}/certificate" 2>"${SCRATCH}/error"; then
+    die 75 "could not sign ${path}.crt with the CA in etcd: $(<"${SCRATCH}/error")" 'run this script again'
+  fi
+  rewrite_file "${path}.crt" <"${SCRATCH}/certificate"
+}
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+require_only_voter() {
+  local voters
+  voters=$(get_voters)
+  if [[ "${voters}" != "${HOST}" ]]; then
+    die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
+      "roll back with ${UNDO_SCRIPT}, then start again with ${PREPARE_SCRIPT}"
+  fi
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
+# loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
+start_temporary_etcd() {
+  local directory="$1" listen_url="$2" client_url="$3"
+  local certificates="${ETCDCTL_CACERT%/*}" megabytes
+  local -a arguments=(
+    --data-dir "${directory}" --name "${HOST}" "${@:4}"
+    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
+    --listen-peer-urls 'https://127.0.0.1:32380'
+    --trusted-ca-file "${certificates}/ca.crt"
+    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
+    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
+    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
+    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
+    --heartbeat-interval 20 --election-timeout 200
+  )
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
+  debug "run: etcd ${arguments[*]}"
+  etcd "${arguments[@]}" >"${RUN_DIR}/etcd.log" 2>&1 &
+  ETCD_PID="$!"
+  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
+  export ETCDCTL_ENDPOINTS="${client_url}"
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${RUN_DIR}/etcd.log" \
+    'ready|exited|denied' probe_temporary_etcd
+  if [[ "${LAST_STATE}" == 'denied' ]]; then
+    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
+      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
+  fi
+  [[ "${LAST_STATE}" == 'ready' ]]
+}
+
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    debug "${error}"
+    echo unknown
+  fi
+}
+
+# etcdctl has no exit status for this.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Prints the first fatal error in the log of the temporary etcd, if there is one.
+get_etcd_failure() {
+  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${RUN_DIR}/etcd.log"
+}
+
+# etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.
+stop_temporary_etcd() {
+  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
+  kill -KILL "${ETCD_PID}" || true
+  wait "${ETCD_PID}" || true
+  ETCD_PID=''
+} 2>/dev/null
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+probe_server() {
+  local host="$1"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
+    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='unknown' voters revision
+  has_leader=$(probe_leader "${client_url}")
+  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local answers answer host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if (($# == 0)); then return; fi
+  answers=$(
+    for host in "$@"; do
+      {
+        answer=$(probe_server "${host}") || answer='unknown'
+        echo "${host} ${answer}"
+      } &
+    done
+    wait
+  )
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+# Prints the surveyed servers that are in a state, apart from this host.
+get_other_servers_in() {
+  local state="$1"
   local host
   for host in "${OTHER_SERVERS[@]}"; do
-    if ! is_listed "${host}" "${CHECKPOINT[survivors]}"; then echo "${host}"; fi
-  done | paste -sd ','
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
 }
 
-# For a rollback, which needs to know where the primaries were. A backup does not tell.
-record_restored_leaders() {
-  local nodes
-  if is_from_backup; then nodes=$(jq -c '.leader = null'); else nodes=$(cat); fi
-  run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
+# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-is_held() {
-  local node="$1"
-  local name
-  name=$(get_hold_name)
-  jq -e --arg name "${name}" '.leader == $name' <<<"${node}" >/dev/null
-}
-
-# Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
-hold_node() {
-  local node="$1" fenced_hosts="$2"
-  local scope record name
-  scope=$(jq -r .scope <<<"${node}")
-  record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
-  name=$(get_hold_name)
-  show_hold "${scope}"
-  # Change: etcdctl put plan-recovery/holds/<node> ...
-  run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"
-  # Change: etcdctl put /patroni/<node>/leader plan-recovery-hold (Patroni's own key: no instance is primary)
-  run etcdctl_timed put "/patroni/${scope}/leader" "${name}"
-  # A running Patroni writes its member key again, so afterwards these keys show which instances are back.
-  # Change: etcdctl del --prefix /patroni/<node>/members/
-  run etcdctl_timed del --prefix "/patroni/${scope}/members/"
-  # Change: etcdctl del /patroni/<node>/failover
-  run etcdctl_timed del "/patroni/${scope}/failover"
-  info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
-}
-
-# triage.sh and watch.sh read these files, which need no etcd.
-show_hold() {
-  local scope="$1"
-  run mkdir -p -- plan-recovery/holds
-  run touch -- "plan-recovery/holds/${scope}"
-}
-
-# The record says how much of the instance's WAL the primary is known to have: {timeline, position, history}.
-quarantine_instance() {
-  local instance="$1" record="$2"
-  local id roles
-  id=$(jq -r .id <<<"${instance}")
-  record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
-  roles=$(get_etcd_roles "instance-${id}")
-  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi # an earlier record says less, and so is safer
-  # Change: etcdctl put plan-recovery/quarantine/<instance> ...
-  run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
-  # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)
-  run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
-}
-
-# etcdctl fails in the same way for a user that does not exist and for an etcd that does not answer.
-get_etcd_roles() {
-  local user="$1"
-  local entry users
-  if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
-    users=$(read_etcd user list) || return
-    if ! is_listed "${user}" "${users}"; then return 0; fi
-    entry=$(read_etcd user get -w json "${user}") || return
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
   fi
-  jq -r '.roles[]?' <<<"${entry}"
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
 }
 
-# A survivor that was cut off before the other servers failed looks current, but one of its replicas may have taken over.
-quarantine_lost_replicas() {
-  local node="$1" lost_hosts="$2"
-  local record instances instance
-  record=$(jq -c '{timeline}' <<<"${node}")
-  instances=$(jq -c --arg hosts "${lost_hosts}" \
-    '.instances[] | select(IN(.host; $hosts / "," | .[])) | {id, created_at}' <<<"${node}")
-  for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
 }
 
-list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -1630,6 +1214,422 @@ probe_remote_hold() {
   fi
   node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
   if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
+}
+
+# Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
+load_checkpoint() {
+  local key value
+  declare -gA CHECKPOINT=()
+  if [[ ! -s plan-recovery/seal ]]; then
+    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
+  fi
+  while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
+  if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
+    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+  fi
+  RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
+  if is_abandoned || ! has_marker id; then
+    die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  debug "Continuing recovery ${RECOVERY_ID}"
+  require_matching_incident
+}
+
+# The checkpoint is valid for one hour, on the same boot, while the original data is unchanged.
+require_valid_checkpoint() {
+  local uptime original digest
+  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  uptime=$(get_uptime)
+  if [[ "${CHECKPOINT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 'this machine has rebooted since phase 1' "${fix}"
+  elif ((uptime - CHECKPOINT[up] >= 3600)); then
+    die 78 'the phase 1 checkpoint is more than an hour old' "${fix}"
+  fi
+
+  require_service_stopped
+  original=$(get_original_data_dir)
+  lock_etcd_database "${original}/member/snap/db"
+  digest=$(get_data_digest "${original}")
+  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then
+    die 78 "the data in ${original} has changed since phase 1" "${fix}"
+  fi
+  require_renamable_data
+}
+
+# Holds etcd's own file lock until the script exits, so that no etcd can start on this database.
+lock_etcd_database() {
+  local file="$1"
+  local descriptor
+  if [[ ! -e "${file}" ]]; then return; fi
+  exec {descriptor}<"${file}"
+  if ! flock --timeout "${DEADLINE_STOP}" "${descriptor}"; then
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
+  fi
+}
+
+require_previous_phase() {
+  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
+    die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
+  fi
+  if ! is_data_set_aside; then
+    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
+  elif [[ ! -d etcd/member/wal ]]; then
+    die 78 'the restored etcd/ is missing or incomplete' \
+      "roll back with ${UNDO_SCRIPT}, then run ${PREPARE_SCRIPT} again"
+  fi
+}
+
+# If a survivor of phase 1 has gone silent and this recovery did not stop it, someone else may be recovering it.
+require_no_rival_recovery() {
+  local host
+  for host in ${CHECKPOINT[survivors]}; do
+    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
+      'running|held' probe_survivor "${host}"; then
+      die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
+    fi
+  done
+}
+
+probe_survivor() {
+  local host="$1"
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
+}
+
+is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+is_abandoned() { has_marker undone || has_marker superseded; }
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
+exit_if_done() {
+  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
+}
+
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
+# stopped member with intact data. `voters` is the member list that the server reports, or null.
+get_quorum_rule() {
+  cat <<'JQ'
+def quorum_size: length / 2 | floor + 1;
+def ids_in(states): map(select(.state | IN(states)).id);
+
+# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+# Counts the voters that can run, in the list that comes closest to a majority.
+def count_voters:
+  ids_in("running", "startable") as $can_run
+  | reported_voter_lists
+  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+    | .missing = .required - (.available | length))
+  | min_by(.missing);
+
+# `hosts` are the servers that the verdict is due to.
+def assess_quorum:
+  count_voters as $count
+  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+    else {verdict: "lost", hosts: $count.available} end
+  | . + ($count | {required, missing,
+      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+JQ
+}
+
+# Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
+assess_survey() {
+  local rule host result
+  rule=$(get_quorum_rule)
+  result=$(
+    for host in "${SERVERS[@]}"; do
+      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
+    done | jq -Rnr "${rule}"'
+      [inputs | split(" ") as [$id, $state, $voters]
+        | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+      | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"'
+  )
+  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
+}
+
+# Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
+require_no_other_cluster() {
+  local revision
+  require_silent_former_addresses
+  require_no_leader "${OTHER_SERVERS[@]}"
+  require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
+  if ! has_marker started; then
+    revision=$(<"${RUN_DIR}/revision")
+    require_highest_revision "${revision}"
+  fi
+}
+
+# Surveys the servers, and exits if one has a leader or might have one.
+require_no_leader() {
+  local host
+  survey_servers "$@"
+  if is_one_of unknown "${STATE_OF[@]}"; then
+    sleep 2 # a server may be starting or stopping right now
+    survey_servers "$@"
+  fi
+  assess_survey
+  host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+    die 78 "${host} has a leader: continuing would cause split brain" \
+      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
+  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
+    die 78 "${host} has a leader: quorum is not lost" \
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --gone HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
+    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+  fi
+}
+
+# Exits unless too few of the surveyed servers can run to elect a leader.
+require_no_majority() {
+  local fix="$1"
+  assess_survey
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
+}
+
+# A server that this bundle does not know cannot be probed, fenced or kept stopped.
+require_known_server() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory and compile again'
+  fi
+}
+
+# Exits if another running server has, or might have, newer data than this revision.
+require_highest_revision() {
+  local revision="$1"
+  local host first=''
+  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
+  for host in $(get_other_servers_in running); do
+    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "could not read the revision of ${host}, which may have newer data" \
+        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+    elif ((${REVISION_OF["${host}"]} > revision)); then
+      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+    fi
+  done
+}
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
+get_instances() {
+  local root values value
+  root="${KEY_ROOT-$(get_key_root 2>/dev/null || get_key_root)}" || die_etcd_unreadable
+  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
+    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# Prints a line of JSON for each node that has replicas or is held:
+#   scope, database
+#   leader      the name in Patroni's leader key, or null
+#   timeline    the highest that Patroni knows of
+#   position    the last WAL position that a primary published
+#   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
+get_replicated_nodes() {
+  local instances keys hold
+  hold=$(get_hold_name)
+  instances=$(get_instances) || return
+  keys=$(get_keys_below /patroni/) || return
+  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
+    <<<"${instances} ${keys}"
+}
+
+get_hold_name() { echo plan-recovery-hold; }
+
+# Other servers get a new certificate when they rejoin.
+# Change: write certificates/etcd-server.crt... (signed for the new address; the original is kept)
+reissue_server_certificate() { reissue_certificate certificates/etcd-server; }
+
+# Patroni cannot find etcd if the recovery host has moved, nor its own node if this host has.
+must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
+
+# The Control Plane corrects an instance's files only in an update, which needs a primary, which needs etcd. Patroni
+# reads the etcd members only when it starts.
+repoint_instances() {
+  local files file
+  files=$(list_patroni_configs)
+  while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then repoint_instance "${file%/configs/*}" </dev/null; fi
+  done <<<"${files}"
+}
+
+repoint_instance() {
+  local directory="$1"
+  local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
+  corrected=$(replace_former_addresses . <"${file}")
+  if [[ "${corrected}" != "$(<"${file}")" ]]; then
+    run touch -- "${marker}"
+    corrected=$(admit_moved_hosts <<<"${corrected}")
+    # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
+    rewrite_file "${file}" <<<"${corrected}"
+  fi
+  if [[ ! -e "${marker}" ]]; then return 0; fi
+  renew_instance_certificate "${directory}"
+  restart_running_instance "${directory##*/}"
+  run rm -- "${marker}"
+}
+
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
+# Decides for each node with replicas whether the restored leader key can be trusted. It can only if this host's etcd
+# was running up to the loss, and the primary is not on a lost server.
+hold_promotions() {
+  local nodes node leader_host lost_hosts=''
+  nodes=$(get_replicated_nodes)
+  if [[ -z "${nodes}" ]]; then return 0; fi
+  if ! has_marker nodes; then record_restored_leaders <<<"${nodes}"; fi
+  if is_restored_data_current; then lost_hosts=$(get_fenced_servers); fi
+  while read -r node; do
+    leader_host=$(jq -r '.leader as $leader | .instances[] | select(.id == $leader).host' <<<"${node}")
+    if ! is_restored_data_current; then
+      hold_node "${node}" ''
+    elif [[ -n "${leader_host}" ]] && ! is_listed "${leader_host}" "${lost_hosts}"; then
+      quarantine_lost_replicas "${node}" "${lost_hosts}"
+    elif ! is_held "${node}"; then
+      hold_node "${node}" "${lost_hosts}"
+    fi </dev/null
+  done <<<"${nodes}"
+}
+
+is_restored_data_current() { [[ "${CHECKPOINT[current]:-}" == 'yes' ]] && ! is_from_backup; }
+
+get_fenced_servers() {
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if ! is_listed "${host}" "${CHECKPOINT[survivors]}"; then echo "${host}"; fi
+  done | paste -sd ','
+}
+
+# For a rollback, which needs to know where the primaries were. A backup does not tell.
+record_restored_leaders() {
+  local nodes
+  if is_from_backup; then nodes=$(jq -c '.leader = null'); else nodes=$(cat); fi
+  run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
+}
+
+is_held() {
+  local node="$1"
+  local name
+  name=$(get_hold_name)
+  jq -e --arg name "${name}" '.leader == $name' <<<"${node}" >/dev/null
+}
+
+# Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
+hold_node() {
+  local node="$1" fenced_hosts="$2"
+  local scope record name
+  scope=$(jq -r .scope <<<"${node}")
+  record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
+  name=$(get_hold_name)
+  show_hold "${scope}"
+  # Change: etcdctl put plan-recovery/holds/<node> ...
+  run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"
+  # Change: etcdctl put /patroni/<node>/leader plan-recovery-hold (Patroni's own key: no instance is primary)
+  run etcdctl_timed put "/patroni/${scope}/leader" "${name}"
+  # A running Patroni writes its member key again, so afterwards these keys show which instances are back.
+  # Change: etcdctl del --prefix /patroni/<node>/members/
+  run etcdctl_timed del --prefix "/patroni/${scope}/members/"
+  # Change: etcdctl del /patroni/<node>/failover
+  run etcdctl_timed del "/patroni/${scope}/failover"
+  info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
+}
+
+# triage.sh and watch.sh read these files, which need no etcd.
+show_hold() {
+  local scope="$1"
+  run mkdir -p -- plan-recovery/holds
+  run touch -- "plan-recovery/holds/${scope}"
+}
+
+# The record says how much of the instance's WAL the primary is known to have: {timeline, position, history}.
+quarantine_instance() {
+  local instance="$1" record="$2"
+  local id roles
+  id=$(jq -r .id <<<"${instance}")
+  record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
+  roles=$(get_etcd_roles "instance-${id}")
+  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi # an earlier record says less, and so is safer
+  # Change: etcdctl put plan-recovery/quarantine/<instance> ...
+  run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
+  # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)
+  run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
+}
+
+# etcdctl fails in the same way for a user that does not exist and for an etcd that does not answer.
+get_etcd_roles() {
+  local user="$1"
+  local entry users
+  if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
+    users=$(read_etcd user list) || return
+    if ! is_listed "${user}" "${users}"; then return 0; fi
+    entry=$(read_etcd user get -w json "${user}") || return
+  fi
+  jq -r '.roles[]?' <<<"${entry}"
+}
+
+# A survivor that was cut off before the other servers failed looks current, but one of its replicas may have taken over.
+quarantine_lost_replicas() {
+  local node="$1" lost_hosts="$2"
+  local record instances instance
+  record=$(jq -c '{timeline}' <<<"${node}")
+  instances=$(jq -c --arg hosts "${lost_hosts}" \
+    '.instances[] | select(IN(.host; $hosts / "," | .[])) | {id, created_at}' <<<"${node}")
+  for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
 }
 
 # ---- runtime: the same in every script

@@ -20,38 +20,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_service:
-#    2429   docker service update --replicas 1 ... control-plane_host-1
+#    1256   docker service update --replicas 1 ... control-plane_host-1
 #   hold_returning_servers:
-#    2246   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
+#    1168   docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)
 #   publish_recovery:
 #     188   etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup was restored]
 #     191   etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)
 #   restore_database_services:  [rarely, if phase 1 has created a new Swarm]
-#    2093   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2044   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2005   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    1956   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
-#    1357   etcdctl put plan-recovery/repairs/<instance> ...
+#    1694   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
-#    1520   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1522   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1525   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1527   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2263   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2289   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1904   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1906   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1848   etcdctl user grant-role instance-<instance> ...
-#    1850   etcdctl del plan-recovery/quarantine/<instance>
-#    1999   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2001   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1703   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1557   etcdctl del plan-recovery/holds/<node>
-#    1783   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1785   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2276   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1783   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1785   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1544 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    2067   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    2069   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    2072   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    2074   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2028   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2054   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    2451   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    2453   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    2395   etcdctl user grant-role instance-<instance> ...
+#    2397   etcdctl del plan-recovery/quarantine/<instance>
+#    1911   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1913   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2250   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    2104   etcdctl del plan-recovery/holds/<node>
+#    2330   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    2332   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2041   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    2330   etcdctl put plan-recovery/quarantine/<instance> ...
+#    2332   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    2091 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -194,219 +194,6 @@ publish_recovery() {
 
 # ---- functions
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the body of a successful GET on the recovery host, or fails.
-api_get() {
-  local path="$1"
-  api_request 15 -f "${RECOVERY_API}${path}"
-}
-
-# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
-api_query() {
-  local path="$1" jq_arguments=("${@:2}")
-  local body result
-  body=$(api_get "${path}") || return
-  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
-    debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 1
-  fi
-  printf '%s\n' "${result}"
-}
-
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
-
-# Sets HOST_ENTRIES, for is_registered and get_host_field.
-load_host_entries() {
-  if ! HOST_ENTRIES=$(get_host_entries); then
-    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
-      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
-  fi
-  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-  learn_new_addresses
-  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
-}
-
-is_registered() {
-  local host="$1"
-  is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
-load_checkpoint() {
-  local key value
-  declare -gA CHECKPOINT=()
-  if [[ ! -s plan-recovery/seal ]]; then
-    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
-  fi
-  while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
-  if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
-    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
-  fi
-  RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
-  if is_abandoned || ! has_marker id; then
-    die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
-  fi
-  RECOVERY_ID=$(<"${RUN_DIR}/id")
-  debug "Continuing recovery ${RECOVERY_ID}"
-  require_matching_incident
-}
-
-# The checkpoint is valid for one hour, on the same boot, while the original data is unchanged.
-require_valid_checkpoint() {
-  local uptime original digest
-  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  uptime=$(get_uptime)
-  if [[ "${CHECKPOINT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
-    die 78 'this machine has rebooted since phase 1' "${fix}"
-  elif ((uptime - CHECKPOINT[up] >= 3600)); then
-    die 78 'the phase 1 checkpoint is more than an hour old' "${fix}"
-  fi
-
-  require_service_stopped
-  original=$(get_original_data_dir)
-  lock_etcd_database "${original}/member/snap/db"
-  digest=$(get_data_digest "${original}")
-  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then
-    die 78 "the data in ${original} has changed since phase 1" "${fix}"
-  fi
-  require_renamable_data
-}
-
-# Holds etcd's own file lock until the script exits, so that no etcd can start on this database.
-lock_etcd_database() {
-  local file="$1"
-  local descriptor
-  if [[ ! -e "${file}" ]]; then return; fi
-  exec {descriptor}<"${file}"
-  if ! flock --timeout "${DEADLINE_STOP}" "${descriptor}"; then
-    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
-  fi
-}
-
-require_previous_phase() {
-  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
-    die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
-  fi
-  if ! is_data_set_aside; then
-    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
-  elif [[ ! -d etcd/member/wal ]]; then
-    die 78 'the restored etcd/ is missing or incomplete' \
-      "roll back with ${UNDO_SCRIPT}, then run ${PREPARE_SCRIPT} again"
-  fi
-}
-
-# If a survivor of phase 1 has gone silent and this recovery did not stop it, someone else may be recovering it.
-require_no_rival_recovery() {
-  local host
-  for host in ${CHECKPOINT[survivors]}; do
-    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
-      'running|held' probe_survivor "${host}"; then
-      die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
-        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
-    fi
-  done
-}
-
-probe_survivor() {
-  local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
-}
-
-is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
-
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
-  require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
-require_credentials() {
-  local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -469,75 +256,6 @@ get_original_data_dir() {
   if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
 
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-etcdctl_within() {
-  local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
-get_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
-
-require_only_voter() {
-  local voters
-  voters=$(get_voters)
-  if [[ "${voters}" != "${HOST}" ]]; then
-    die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
-      "roll back with ${UNDO_SCRIPT}, then start again with ${PREPARE_SCRIPT}"
-  fi
-}
-
-# Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
-probe_etcd_health() {
-  local host client_url
-  for host in "$@"; do
-    if ! client_url=$(get_client_url "${host}") \
-      || ! ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
-      echo "etcd on ${host} is not healthy"
-      return
-    fi
-  done
-  echo healthy
-}
-
-# A server that was added after the recovery is not in the inventory.
-get_client_url() {
-  local host="$1"
-  if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
-    echo "${CLIENT_URL_OF["${host}"]}"
-  else
-    etcdctl_timed member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
-  fi
-}
-
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
-}
-
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -554,142 +272,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
-get_revision_from_peer() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                   it has a leader
-#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
-#   uninitialized             it has no data
-#   unreachable               no port accepts a connection, which does not prove that it is off
-#   unknown                   a port is open, but there is no usable answer
-probe_server() {
-  local host="$1"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # Its certificate may not cover its new address yet.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
-    if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
-      return
-    fi
-  done
-  echo unreachable
-}
-
-probe_server_at() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='unknown' voters revision
-  has_leader=$(probe_leader "${client_url}")
-  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
-
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters}"
-  else
-    echo "${api_state}"
-  fi
-}
-
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
-  local answers answer host state revision voters
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if (($# == 0)); then return; fi
-  answers=$(
-    for host in "$@"; do
-      {
-        answer=$(probe_server "${host}") || answer='unknown'
-        echo "${host} ${answer}"
-      } &
-    done
-    wait
-  )
-  while read -r host state revision voters; do
-    STATE_OF["${host}"]="${state}"
-    REVISION_OF["${host}"]="${revision:-unknown}"
-    VOTERS_OF["${host}"]="${voters}"
-    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
-  done <<<"${answers}"
-}
-
-# Prints the surveyed servers that are in a state, apart from this host.
-get_other_servers_in() {
-  local state="$1"
-  local host
-  for host in "${OTHER_SERVERS[@]}"; do
-    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
-  done | paste -sd ' '
 }
 
 # Prints the IP addresses of a host name or address.
@@ -752,6 +334,281 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+}
+
+# Succeeds until the uptime has reached a deadline.
+is_before() {
+  local deadline="$1"
+  local now
+  now=$(get_uptime)
+  ((now < deadline))
+}
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+require_silent_former_addresses() {
+  local host former url listening
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
+    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
+      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+  fi
 }
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
@@ -875,84 +732,690 @@ replace_former_addresses() {
   sed -E "${program}"
 }
 
-# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
-parse_options() {
-  local flag
-  while (($# > 0)); do
-    flag="$1"
-    if [[ "${flag}" == '--help' ]]; then
-      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
-      exit 0
-    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
-      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
-    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
-      OPTIONS["${flag}"]='yes'
-      shift
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+
+# Sets HOST_ENTRIES, for is_registered and get_host_field.
+load_host_entries() {
+  if ! HOST_ENTRIES=$(get_host_entries); then
+    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  learn_new_addresses
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+require_only_voter() {
+  local voters
+  voters=$(get_voters)
+  if [[ "${voters}" != "${HOST}" ]]; then
+    die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
+      "roll back with ${UNDO_SCRIPT}, then start again with ${PREPARE_SCRIPT}"
+  fi
+}
+
+# Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
+probe_etcd_health() {
+  local host client_url
+  for host in "$@"; do
+    if ! client_url=$(get_client_url "${host}") \
+      || ! ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
+      echo "etcd on ${host} is not healthy"
+      return
+    fi
+  done
+  echo healthy
+}
+
+# A server that was added after the recovery is not in the inventory.
+get_client_url() {
+  local host="$1"
+  if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
+    echo "${CLIENT_URL_OF["${host}"]}"
+  else
+    etcdctl_timed member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
+  fi
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+probe_server() {
+  local host="$1"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
+    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='unknown' voters revision
+  has_leader=$(probe_leader "${client_url}")
+  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local answers answer host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if (($# == 0)); then return; fi
+  answers=$(
+    for host in "$@"; do
+      {
+        answer=$(probe_server "${host}") || answer='unknown'
+        echo "${host} ${answer}"
+      } &
+    done
+    wait
+  )
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+# Prints the surveyed servers that are in a state, apart from this host.
+get_other_servers_in() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" \
+    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+} 2>/dev/null
+
+probe_swarm_leader() {
+  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+}
+
+require_swarm_leader() {
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die 75 'the Swarm has no leader, or Docker does not answer' \
+      'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
+  fi
+}
+
+# Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
+# the container needs the gate as a bind mount. Labels keep the settings that release_service restores.
+hold_service() {
+  local service="$1" data_dir="$2"
+  local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
+  local settings saved_delay delay mode limits limit
+  local -a changes=()
+  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
+  settings=$(get_settings_before_hold "${service}")
+  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
+  if [[ -z "${saved_delay}" ]]; then
+    changes=(--label-add "plan.recovery.env=${delay}s")
+    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
+  fi
+  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
+  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
+  # Docker reads a mount as a CSV record.
+  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
+    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+}
+
+# Prints the settings that a hold changes, separated by semicolons: the restart delay that an earlier hold has saved,
+# the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the gate opens, and under
+# those limits Swarm would give up on it.
+get_settings_before_hold() {
+  local service="$1"
+  get_service_spec "${service}" '[
+    .Labels["plan.recovery.env"] // "",
+    ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
+    ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
+    (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+      "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+      "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))] | join(";")'
+}
+
+# Prints nothing unless the service is held.
+get_saved_restart_delay() {
+  local service="$1"
+  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
+}
+
+# Updates a service with the given options, and removes its hold if it has one.
+release_service() {
+  local service="$1"
+  local saved_delay saved_mode limits limit
+  local -a changes=("${@:2}")
+  saved_delay=$(get_saved_restart_delay "${service}")
+  if [[ -n "${saved_delay}" ]]; then
+    changes+=(--mount-rm /plan-recovery --label-rm plan.recovery.env)
+    if [[ "${saved_delay}" == *[0-9]*s ]]; then changes+=(--restart-delay "${saved_delay}"); fi
+    saved_mode=$(get_service_spec "${service}" '.Labels["plan.recovery.mode"]')
+    if [[ -n "${saved_mode}" ]]; then
+      changes+=(--env-add "PGEDGE_ETCD_MODE=${saved_mode}" --label-rm plan.recovery.mode)
     else
-      set_option "${flag}" "${2:-}"
-      shift 2
+      changes+=(--env-rm PGEDGE_ETCD_MODE)
+    fi
+    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
+    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
+    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
+  fi
+  run docker_retry service update "${changes[@]}" --detach "${service}"
+}
+
+# Prints those of the hosts that have a service. That of a removed host may have been deleted.
+get_deployed_hosts() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+  done
+}
+
+hold_returning_servers() {
+  local deployed host
+  deployed=$(get_deployed_hosts "$@")
+  for host in ${deployed}; do
+    # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
+    if is_registered "${host}"; then hold_service "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}"; fi
+  done
+}
+
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Prints the state of the node that a service runs on: ready, down or unknown.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
+  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+  fi
+  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+} 2>/dev/null
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+require_service_stopped() {
+  local replicas state
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die 75 'the Swarm has no leader, or Docker does not answer' \
+      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  fi
+  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
+  state=$(get_service_state)
+  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
+    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
+      "docker service scale --detach ${SERVICE}=0, then run this script again"
+  fi
+}
+
+# An earlier recovery may have left a hold on it.
+# Change: docker service update --replicas 1 ... ${SERVICE}
+start_service() { release_service "${SERVICE}" --replicas 1; }
+
+# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
+# listed newest first, and one that is waiting for the restart delay has no error yet.
+require_no_service_error() {
+  local service="$1"
+  local error
+  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
+    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+  if [[ -n "${error}" ]]; then
+    die 75 "${service} does not start: ${error}" \
+      "correct the cause (docker service logs ${service} may say more), then run this script again"
+  fi
+}
+
+# Prints `held` if this Swarm controls another host and keeps its Control Plane stopped.
+probe_remote_hold() {
+  local host="$1"
+  local replicas node_state
+  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
+  if [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+    return
+  fi
+  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
+  if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
+}
+
+# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
+wait_for_service() {
+  local service="$1" limit="$2" subject="$3"
+  if ! poll_until "${@:2}"; then
+    require_no_service_error "${service}"
+    die_waiting "${limit}" "${subject}"
+  fi
+}
+
+# Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
+load_checkpoint() {
+  local key value
+  declare -gA CHECKPOINT=()
+  if [[ ! -s plan-recovery/seal ]]; then
+    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
+  fi
+  while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
+  if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
+    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+  fi
+  RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
+  if is_abandoned || ! has_marker id; then
+    die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  debug "Continuing recovery ${RECOVERY_ID}"
+  require_matching_incident
+}
+
+# The checkpoint is valid for one hour, on the same boot, while the original data is unchanged.
+require_valid_checkpoint() {
+  local uptime original digest
+  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  uptime=$(get_uptime)
+  if [[ "${CHECKPOINT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 'this machine has rebooted since phase 1' "${fix}"
+  elif ((uptime - CHECKPOINT[up] >= 3600)); then
+    die 78 'the phase 1 checkpoint is more than an hour old' "${fix}"
+  fi
+
+  require_service_stopped
+  original=$(get_original_data_dir)
+  lock_etcd_database "${original}/member/snap/db"
+  digest=$(get_data_digest "${original}")
+  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then
+    die 78 "the data in ${original} has changed since phase 1" "${fix}"
+  fi
+  require_renamable_data
+}
+
+# Holds etcd's own file lock until the script exits, so that no etcd can start on this database.
+lock_etcd_database() {
+  local file="$1"
+  local descriptor
+  if [[ ! -e "${file}" ]]; then return; fi
+  exec {descriptor}<"${file}"
+  if ! flock --timeout "${DEADLINE_STOP}" "${descriptor}"; then
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
+  fi
+}
+
+require_previous_phase() {
+  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
+    die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
+  fi
+  if ! is_data_set_aside; then
+    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
+  elif [[ ! -d etcd/member/wal ]]; then
+    die 78 'the restored etcd/ is missing or incomplete' \
+      "roll back with ${UNDO_SCRIPT}, then run ${PREPARE_SCRIPT} again"
+  fi
+}
+
+# If a survivor of phase 1 has gone silent and this recovery did not stop it, someone else may be recovering it.
+require_no_rival_recovery() {
+  local host
+  for host in ${CHECKPOINT[survivors]}; do
+    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
+      'running|held' probe_survivor "${host}"; then
+      die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
   done
 }
 
-set_option() {
-  local flag="$1" value="$2"
-  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
-  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
-  case "${placeholder}" in
-    *FILE) # the script changes its working directory
-      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
-      ;;
-    *,*) # a list, which may also be given by repeating the flag
-      pattern='^[A-Za-z0-9._,-]+$'
-      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
-      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
-      ;;
-    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
-    N) pattern='^[1-9][0-9]*$' ;;
-    *) ;;
-  esac
-  if [[ ! "${value}" =~ ${pattern} ]]; then
-    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+probe_survivor() {
+  local host="$1"
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
+}
+
+is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+set_marker() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run sync -- "${RUN_DIR}"
+}
+
+is_abandoned() { has_marker undone || has_marker superseded; }
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
+exit_if_done() {
+  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
+}
+
+# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
+# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
+is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
+open_gate() {
+  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
+  run sync -- plan-recovery/joined
+}
+
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
   fi
-  OPTIONS["${flag}"]="${value}"
-}
-
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
-print_line() {
-  local text="$1"
-  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
-} 2>/dev/null
-
-log() {
-  local text="$1"
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
-} 2>/dev/null
-
-info() {
-  local text="$1"
-  print_line "${text}"
-  log "${text}"
-}
-
-debug() {
-  local text="$1"
-  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
-  log "${text}"
-}
-
-warn() {
-  local text="$1"
-  info "WARNING: ${text}"
-}
-
-# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
-# tell a reported error from a command that failed silently.
-die() {
-  local status="$1" problem="$2" fix="$3"
-  info "ERROR: ${problem//$'\n'/ }"
-  info "Fix: ${fix}"
-  exit "$((status == 1 ? 70 : status))"
 }
 
 # The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
@@ -1070,208 +1533,73 @@ require_highest_revision() {
   done
 }
 
-# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
-require_silent_former_addresses() {
-  local host former url listening
-  local -A host_at=()
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
-    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
-    host_at["${url}"]="${host}"
-  done
-  if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
-  if [[ -n "${listening}" ]]; then
-    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
-      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+# A lost manager that returns to the revived Swarm is a manager again, so losing it again can cost the quorum.
+require_swarm_quorum() {
+  local counts reachable others
+  load_docker_info
+  counts=$(count_other_managers)
+  read -r reachable others <<<"${counts}"
+  if ! is_manager_majority "${reachable}" "${others}"; then
+    die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
+      "run ${PREPARE_SCRIPT} again; it revives the Swarm and keeps the work done so far"
   fi
 }
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
+# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
+# half a minute after losing quorum, it answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
+  echo "${reachable} ${#other_managers[@]}"
 }
 
-set_marker() {
-  local name="$1"
-  run touch -- "${RUN_DIR}/${name}"
-  run sync -- "${RUN_DIR}"
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
 }
 
-is_abandoned() { has_marker undone || has_marker superseded; }
-
-exit_already_done() {
-  info "Already done. Next: ${NEXT}"
-  exit 0
-}
-
-exit_if_done() {
-  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
-}
-
-# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
-# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
-is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
-
-open_gate() {
-  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
-  run sync -- plan-recovery/joined
-}
-
-require_matching_incident() {
-  local number="${RUN_DIR##*-}"
-  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
-    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
+# host's network and works, but the databases on this host are cut off from all others.
+require_overlay_networking() {
+  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unknown' probe_overlay_networking; then
+    die 75 "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  elif [[ "${LAST_STATE}" == 'unknown' ]]; then
+    warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
   fi
 }
 
-# Prints the seconds since boot. Unlike the wall clock, they never jump.
-get_uptime() {
-  local seconds
-  read -r seconds _ </proc/uptime
-  printf '%s\n' "${seconds%.*}"
+probe_overlay_networking() {
+  local sockets
+  if ! sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>/dev/null); then
+    echo unknown
+  elif [[ -n "${sockets}" ]]; then
+    echo up
+  else
+    echo down
+  fi
 }
 
-# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
-with_timeout() {
-  local seconds="$1"
-  local status=0
-  timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
-  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
-  wait "$!" || status=$?
-  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
-  return "${status}"
-}
-
-# Prints the output of a query. One timeout on a busy host is no reason to stop.
-retry_once() {
-  local output
-  output=$("$@" 2>/dev/null) || output=$("$@") || return
-  printf '%s\n' "${output}"
-}
-
-# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE.
-poll_until() {
-  local limit="$1" subject="$2" expected="$3"
-  local started elapsed next_report=5
-  started=$(get_uptime)
-  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
-    LAST_STATE="${LAST_STATE:-unknown}"
-    elapsed=$(($(get_uptime) - started))
-    if ((elapsed >= limit)); then return 1; fi
-    if ((elapsed >= next_report)); then
-      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
-      next_report=$((elapsed + 20))
-    fi
-    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+# Prints NAME NODE_ID for each service of the stack that is pinned to a node.
+get_pins() {
+  local deployed host node
+  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  for host in ${deployed}; do
+    node=$(get_pinned_node "${SERVICE_OF["${host}"]}")
+    if [[ -n "${node}" ]]; then echo "${SERVICE_OF["${host}"]#"${STACK}_"} ${node}"; fi
   done
 }
 
-# Like poll_until, but exits when the time is up.
-wait_for() {
-  local limit="$1" subject="$2"
-  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
-}
-
-# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
-wait_for_service() {
-  local service="$1" limit="$2" subject="$3"
-  if ! poll_until "${@:2}"; then
-    require_no_service_error "${service}"
-    die_waiting "${limit}" "${subject}"
-  fi
-}
-
-die_waiting() {
-  local limit="$1" subject="$2"
-  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
-}
-
-# Succeeds until the uptime has reached a deadline.
-is_before() {
-  local deadline="$1"
-  local now
-  now=$(get_uptime)
-  ((now < deadline))
-}
-
-# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
-use_bundled_tools() {
-  local architecture expected found folder
-  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
-  architecture=$(uname -m)
-  architecture="${architecture/#x86_64/amd64}"
-  architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
-
-  for folder in "${SELF%/*}"{,/..,/../..}; do
-    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
-      continue
-    fi
-    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
-      || [[ "${found}" != "${expected}" ]]; then
-      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-    fi
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
-    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
-    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
-    return
-  done
-  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
-}
-
-require_executable_tools() {
-  local directory="$1"
-  local unusable
-  unusable=$(find "${directory}" ! -executable)
-  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
-    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
-      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
-  fi
-}
-
-require_commands() {
-  local name
-  for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
-  done
-}
-
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
-require_version() {
-  local minimum="$1" name="$2"
-  local version
-  version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
-    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
-  fi
-}
-
-get_tool_version() {
-  local text
-  text=$("$@" 2>/dev/null) || text=''
-  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
-}
-
-# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
-require_base_tools() {
-  require_version 1.6 jq --version
-  require_version 1.1 openssl version
-  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
-    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
-  fi
+record_pins() {
+  local pins=''
+  if has_marker pins; then return; fi
+  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_pins); fi # in a new Swarm, every node is new
+  run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
@@ -1321,6 +1649,15 @@ list_stopped_instances() {
 die_unreadable() {
   local database="$1"
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# Records the databases and instances that had already failed, so that they do not fail verification.
+record_database_state() {
+  local file="${RUN_DIR}/failed-before"
+  if [[ -e "${file}" ]]; then return 0; fi
+  get_databases | jq -r '.[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
+    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  run mv -T -- "${file}.new" "${file}"
 }
 
 # Prints the databases that are deployed but unknown to the Control Plane.
@@ -1444,6 +1781,8 @@ get_instance_directory() {
   get_database_resources "${database}" | jq -er --arg id "${instance}-data" '.["filesystem.dir"][$id].full_path'
 }
 
+get_hold_name() { echo plan-recovery-hold; }
+
 # Prints SQL that returns the state of an instance:
 #   is_primary, timeline, position   where it is in its WAL
 #   history      a checksum of its timeline's history, because two instances can give one number to different timelines
@@ -1507,7 +1846,215 @@ probe_commits() {
     FROM jsonb_each_text('${commits}')"
 }
 
-get_hold_name() { echo plan-recovery-hold; }
+# Prints the services of all databases as a JSON array, or nothing if there are none.
+get_database_services() {
+  local service_ids
+  local -a services
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
+  if [[ -z "${service_ids}" ]]; then return 0; fi
+  mapfile -t services <<<"${service_ids}"
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+}
+
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
+# Prints the databases that have a service in the Swarm or an instance on this host's disk.
+list_deployed_databases() {
+  list_patroni_databases
+  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
+}
+
+describe_stopping_instances() {
+  local database="$1"
+  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# network, so psql runs there with an instance's certificate, as Spock does.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local resources connection containers
+  local -a psql_command
+  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
+  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
+    | "host=\(.PeerHost) port=\(.PeerPort) "
+      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
+    <<<"${resources}") || return
+  psql_command=(env "PGDATABASE=${database_name}"
+    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  if [[ -n "${containers}" ]]; then
+    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  else
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
+  fi
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data. Ordinary containers cannot attach to a database's network.
+run_beside_instance() (
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
+  local -a options
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+)
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
+}
+
+# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
+# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
+restore_database_services() {
+  local databases database node_ids nodes
+  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  if [[ -z "${databases}" ]]; then return 0; fi
+  node_ids=$(docker_retry node ls --quiet)
+  # A host that has not returned yet still reports its node id in the old Swarm.
+  # shellcheck disable=SC2016  # jq variables
+  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
+    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ') || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
+  for database in ${databases}; do
+    restore_database "${database}" "${nodes}"
+  done
+  repin_database_services "${nodes}"
+}
+
+# A host that left the Swarm and joined it again has a new node id, while its services still name the old one.
+repin_database_services() {
+  local nodes="$1"
+  local changes service old_constraint new_constraint
+  changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
+    .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
+    | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
+  if [[ -z "${changes}" ]]; then return 0; fi
+  while read -r service old_constraint new_constraint; do
+    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+    run docker_retry service update --detach --no-resolve-image \
+      --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
+  done <<<"${changes}"
+}
+
+restore_database() {
+  local database="$1" nodes="$2"
+  local resources stopped networks services requests kind name body
+  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
+  if [[ "${resources}" == '{}' ]]; then return 0; fi
+  stopped=$(list_stopped_instances "${database}")
+  networks=$(docker_retry network ls --format '{{.Name}}')
+  services=$(get_service_names)
+  requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
+  if [[ -z "${requests}" ]]; then return 0; fi
+  while read -r kind name body; do
+    create_swarm_object "${kind}" "${name}" <<<"${body}"
+  done <<<"${requests}"
+}
+
+# Reads a database's resources, and prints KIND NAME BODY for each missing network and service. A network keeps
+# its subnet, which pg_hba.conf depends on. A service gets its host's new node id and the network's name.
+build_swarm_requests() {
+  local nodes="$1" networks="$2" services="$3" stopped="$4"
+  jq -r --argjson nodes "${nodes}" --arg networks "${networks}" --arg services "${services}" \
+    --arg stopped "${stopped}" '
+    def listed($lines): IN($lines / "\n" | .[]);
+
+    [.["swarm.network"][]? | select(.network_id != "")] as $stored
+    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
+    | ($stored[] | select(.name | listed($networks) | not)
+        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
+          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
+        | "network \(.Name) \(tojson)"),
+      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
+        | select(.Name and (.Name | listed($services) | not))
+        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
+        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
+        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
+        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
+        | "service \(.Name) \(tojson)")'
+}
+
+# Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
+create_swarm_object() {
+  local kind="$1" name="$2"
+  local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
+  debug "run: POST /${kind}s/create for ${name}"
+  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
+  status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
+    -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
+    || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
+  case "${status}" in
+    201) info "Recreated ${kind} ${name}" ;;
+    409) ;; # Another returning host has just created it.
+    *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
+  esac
+}
+
+# Prints the host on which a script can restart an instance.
+get_controlling_host() { echo "${RECOVERY_HOST}"; }
+
+get_instance_service() {
+  local instance="$1"
+  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
+}
+
+scale_instance() {
+  local instance="$1" replicas="$2"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service scale <Postgres service>=${replicas}
+  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
+}
+
+start_instance() {
+  local instance="$1"
+  scale_instance "${instance}" 1
+}
+
+restart_instance() {
+  local instance="$1"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service update --force ... <Postgres service>
+  run docker_once service update --force --detach --no-resolve-image "${service}"
+}
+
+# Runs the pg_waldump of the instance's own image, with its data mounted read-only.
+read_wal() {
+  local instance="$1" directory="$2" options=("${@:3}")
+  local database id image mount
+  database=$(jq -r .database <<<"${instance}")
+  id=$(jq -r .id <<<"${instance}")
+  image=$(get_database_resources "${database}" \
+    | jq -er --arg id "${id}" '.["swarm.postgres_service_spec"][$id].spec.TaskTemplate.ContainerSpec.Image') || return 2
+  mount=$(jq -nr --arg source "source=${directory}" '["type=bind", $source, "target=/opt/pgedge/data", "readonly"] | @csv')
+  # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
+  docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
+    --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
+}
 
 # Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
 hold_node() {
@@ -1923,553 +2470,6 @@ resume_stopped_instances() {
     fi
     run rm -- "${file}"
   done
-}
-
-# Records the databases and instances that had already failed, so that they do not fail verification.
-record_database_state() {
-  local file="${RUN_DIR}/failed-before"
-  if [[ -e "${file}" ]]; then return 0; fi
-  get_databases | jq -r '.[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
-    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  run mv -T -- "${file}.new" "${file}"
-}
-
-# Prints the services of all databases as a JSON array, or nothing if there are none.
-get_database_services() {
-  local service_ids
-  local -a services
-  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
-  if [[ -z "${service_ids}" ]]; then return 0; fi
-  mapfile -t services <<<"${service_ids}"
-  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
-}
-
-list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
-
-# Prints the databases that have a service in the Swarm or an instance on this host's disk.
-list_deployed_databases() {
-  list_patroni_databases
-  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
-}
-
-describe_stopping_instances() {
-  local database="$1"
-  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
-}
-
-# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# network, so psql runs there with an instance's certificate, as Spock does.
-query_instance() {
-  local database="$1" instance="$2" database_name="$3" sql="$4"
-  local resources connection containers
-  local -a psql_command
-  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
-  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
-    | "host=\(.PeerHost) port=\(.PeerPort) "
-      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
-    <<<"${resources}") || return
-  psql_command=(env "PGDATABASE=${database_name}"
-    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
-    --filter "label=pgedge.database.id=${database}") || return
-  if [[ -n "${containers}" ]]; then
-    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
-  else
-    # Rarely: the database has no instance on this host
-    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
-  fi
-}
-
-# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
-# and certificates but not its data. Ordinary containers cannot attach to a database's network.
-run_beside_instance() (
-  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
-  local -a options
-  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
-    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
-      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
-        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
-      .ContainerSpec.Image') || return
-  mapfile -t options <<<"${option_lines}"
-
-  exec {lock}>"${SCRATCH}/${service}.lock"
-  flock "${lock}" # a database's queries take turns with the one service
-  # Change: docker service rm ${service}
-  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
-  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
-  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
-    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" || status=$?
-  docker_retry service rm "${service}" >/dev/null
-  return "${status}"
-)
-
-probe_service_task() {
-  local service="$1"
-  local state
-  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
-  echo "${state%% *}"
-}
-
-# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
-# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
-restore_database_services() {
-  local databases database node_ids nodes
-  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  if [[ -z "${databases}" ]]; then return 0; fi
-  node_ids=$(docker_retry node ls --quiet)
-  # A host that has not returned yet still reports its node id in the old Swarm.
-  # shellcheck disable=SC2016  # jq variables
-  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
-    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
-    ') || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
-  for database in ${databases}; do
-    restore_database "${database}" "${nodes}"
-  done
-  repin_database_services "${nodes}"
-}
-
-# A host that left the Swarm and joined it again has a new node id, while its services still name the old one.
-repin_database_services() {
-  local nodes="$1"
-  local changes service old_constraint new_constraint
-  changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
-    .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
-    | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
-  if [[ -z "${changes}" ]]; then return 0; fi
-  while read -r service old_constraint new_constraint; do
-    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
-    run docker_retry service update --detach --no-resolve-image \
-      --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
-  done <<<"${changes}"
-}
-
-restore_database() {
-  local database="$1" nodes="$2"
-  local resources stopped networks services requests kind name body
-  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
-  if [[ "${resources}" == '{}' ]]; then return 0; fi
-  stopped=$(list_stopped_instances "${database}")
-  networks=$(docker_retry network ls --format '{{.Name}}')
-  services=$(get_service_names)
-  requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
-  if [[ -z "${requests}" ]]; then return 0; fi
-  while read -r kind name body; do
-    create_swarm_object "${kind}" "${name}" <<<"${body}"
-  done <<<"${requests}"
-}
-
-# Reads a database's resources, and prints KIND NAME BODY for each missing network and service. A network keeps
-# its subnet, which pg_hba.conf depends on. A service gets its host's new node id and the network's name.
-build_swarm_requests() {
-  local nodes="$1" networks="$2" services="$3" stopped="$4"
-  jq -r --argjson nodes "${nodes}" --arg networks "${networks}" --arg services "${services}" \
-    --arg stopped "${stopped}" '
-    def listed($lines): IN($lines / "\n" | .[]);
-
-    [.["swarm.network"][]? | select(.network_id != "")] as $stored
-    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
-    | ($stored[] | select(.name | listed($networks) | not)
-        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
-          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
-        | "network \(.Name) \(tojson)"),
-      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
-        | select(.Name and (.Name | listed($services) | not))
-        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
-        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
-        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
-        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
-        | "service \(.Name) \(tojson)")'
-}
-
-# Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
-create_swarm_object() {
-  local kind="$1" name="$2"
-  local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
-  debug "run: POST /${kind}s/create for ${name}"
-  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
-  status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
-    -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
-    || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
-  case "${status}" in
-    201) info "Recreated ${kind} ${name}" ;;
-    409) ;; # Another returning host has just created it.
-    *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
-  esac
-}
-
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + DEADLINE_SWARM))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# For probes. Docker itself takes 20 s to give up on finding a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
-load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
-
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-get_service_names() { docker_retry service ls --format '{{.Name}}'; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
-# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" \
-    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
-} 2>/dev/null
-
-probe_swarm_leader() {
-  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
-}
-
-require_swarm_leader() {
-  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die 75 'the Swarm has no leader, or Docker does not answer' \
-      'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
-  fi
-}
-
-# Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
-# the container needs the gate as a bind mount. Labels keep the settings that release_service restores.
-hold_service() {
-  local service="$1" data_dir="$2"
-  local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
-  local settings saved_delay delay mode limits limit
-  local -a changes=()
-  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  settings=$(get_settings_before_hold "${service}")
-  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
-  if [[ -z "${saved_delay}" ]]; then
-    changes=(--label-add "plan.recovery.env=${delay}s")
-    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
-  fi
-  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
-  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
-  # Docker reads a mount as a CSV record.
-  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
-    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
-}
-
-# Prints the settings that a hold changes, separated by semicolons: the restart delay that an earlier hold has saved,
-# the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the gate opens, and under
-# those limits Swarm would give up on it.
-get_settings_before_hold() {
-  local service="$1"
-  get_service_spec "${service}" '[
-    .Labels["plan.recovery.env"] // "",
-    ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
-    ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
-    (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
-      "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-      "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))] | join(";")'
-}
-
-# Prints nothing unless the service is held.
-get_saved_restart_delay() {
-  local service="$1"
-  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
-}
-
-# Updates a service with the given options, and removes its hold if it has one.
-release_service() {
-  local service="$1"
-  local saved_delay saved_mode limits limit
-  local -a changes=("${@:2}")
-  saved_delay=$(get_saved_restart_delay "${service}")
-  if [[ -n "${saved_delay}" ]]; then
-    changes+=(--mount-rm /plan-recovery --label-rm plan.recovery.env)
-    if [[ "${saved_delay}" == *[0-9]*s ]]; then changes+=(--restart-delay "${saved_delay}"); fi
-    saved_mode=$(get_service_spec "${service}" '.Labels["plan.recovery.mode"]')
-    if [[ -n "${saved_mode}" ]]; then
-      changes+=(--env-add "PGEDGE_ETCD_MODE=${saved_mode}" --label-rm plan.recovery.mode)
-    else
-      changes+=(--env-rm PGEDGE_ETCD_MODE)
-    fi
-    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
-    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
-    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
-  fi
-  run docker_retry service update "${changes[@]}" --detach "${service}"
-}
-
-# Prints those of the hosts that have a service. That of a removed host may have been deleted.
-get_deployed_hosts() {
-  local existing host
-  existing=$(get_service_names)
-  for host in "$@"; do
-    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
-  done
-}
-
-hold_returning_servers() {
-  local deployed host
-  deployed=$(get_deployed_hosts "$@")
-  for host in ${deployed}; do
-    # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
-    if is_registered "${host}"; then hold_service "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}"; fi
-  done
-}
-
-# Prints the host on which a script can restart an instance.
-get_controlling_host() { echo "${RECOVERY_HOST}"; }
-
-get_instance_service() {
-  local instance="$1"
-  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
-}
-
-scale_instance() {
-  local instance="$1" replicas="$2"
-  local service
-  service=$(get_instance_service "${instance}")
-  # Change: docker service scale <Postgres service>=${replicas}
-  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
-}
-
-start_instance() {
-  local instance="$1"
-  scale_instance "${instance}" 1
-}
-
-restart_instance() {
-  local instance="$1"
-  local service
-  service=$(get_instance_service "${instance}")
-  # Change: docker service update --force ... <Postgres service>
-  run docker_once service update --force --detach --no-resolve-image "${service}"
-}
-
-# Runs the pg_waldump of the instance's own image, with its data mounted read-only.
-read_wal() {
-  local instance="$1" directory="$2" options=("${@:3}")
-  local database id image mount
-  database=$(jq -r .database <<<"${instance}")
-  id=$(jq -r .id <<<"${instance}")
-  image=$(get_database_resources "${database}" \
-    | jq -er --arg id "${id}" '.["swarm.postgres_service_spec"][$id].spec.TaskTemplate.ContainerSpec.Image') || return 2
-  mount=$(jq -nr --arg source "source=${directory}" '["type=bind", $source, "target=/opt/pgedge/data", "readonly"] | @csv')
-  # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
-  docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
-    --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
-}
-
-# Prints the node ID in a service's constraints, or nothing.
-get_pinned_node() {
-  local service="$1"
-  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
-}
-
-# Prints the state of the node that a service runs on: ready, down or unknown.
-probe_service_node() {
-  local service="$1"
-  local node task
-  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
-  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
-  fi
-  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
-} 2>/dev/null
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) echo unknown ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  fi
-}
-
-# A lost manager that returns to the revived Swarm is a manager again, so losing it again can cost the quorum.
-require_swarm_quorum() {
-  local counts reachable others
-  load_docker_info
-  counts=$(count_other_managers)
-  read -r reachable others <<<"${counts}"
-  if ! is_manager_majority "${reachable}" "${others}"; then
-    die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
-      "run ${PREPARE_SCRIPT} again; it revives the Swarm and keeps the work done so far"
-  fi
-}
-
-# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
-# half a minute after losing quorum, it answers as if it had a leader.
-count_other_managers() {
-  local listing reachable
-  local -a other_managers
-  # shellcheck disable=SC2016  # a jq variable
-  listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
-  read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
-  echo "${reachable} ${#other_managers[@]}"
-}
-
-is_manager_majority() {
-  local reachable="$1" others="$2"
-  ((2 * (reachable + 1) > others + 1))
-}
-
-# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
-# host's network and works, but the databases on this host are cut off from all others.
-require_overlay_networking() {
-  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unknown' probe_overlay_networking; then
-    die 75 "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
-      'systemctl restart docker, wait a minute, then run this script again'
-  elif [[ "${LAST_STATE}" == 'unknown' ]]; then
-    warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
-  fi
-}
-
-probe_overlay_networking() {
-  local sockets
-  if ! sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>/dev/null); then
-    echo unknown
-  elif [[ -n "${sockets}" ]]; then
-    echo up
-  else
-    echo down
-  fi
-}
-
-require_service_manager() { require_commands 'docker'; }
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-require_service_stopped() {
-  local replicas state
-  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die 75 'the Swarm has no leader, or Docker does not answer' \
-      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  fi
-  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
-  state=$(get_service_state)
-  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
-    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
-      "docker service scale --detach ${SERVICE}=0, then run this script again"
-  fi
-}
-
-# An earlier recovery may have left a hold on it.
-# Change: docker service update --replicas 1 ... ${SERVICE}
-start_service() { release_service "${SERVICE}" --replicas 1; }
-
-# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
-# listed newest first, and one that is waiting for the restart delay has no error yet.
-require_no_service_error() {
-  local service="$1"
-  local error
-  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
-    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
-  if [[ -n "${error}" ]]; then
-    die 75 "${service} does not start: ${error}" \
-      "correct the cause (docker service logs ${service} may say more), then run this script again"
-  fi
-}
-
-# Prints `held` if this Swarm controls another host and keeps its Control Plane stopped.
-probe_remote_hold() {
-  local host="$1"
-  local replicas node_state
-  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
-  if [[ "${replicas}" != 0 ]]; then
-    echo "its replica count is ${replicas}"
-    return
-  fi
-  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
-  if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
-}
-
-# Prints NAME NODE_ID for each service of the stack that is pinned to a node.
-get_pins() {
-  local deployed host node
-  deployed=$(get_deployed_hosts "${HOSTS[@]}")
-  for host in ${deployed}; do
-    node=$(get_pinned_node "${SERVICE_OF["${host}"]}")
-    if [[ -n "${node}" ]]; then echo "${SERVICE_OF["${host}"]#"${STACK}_"} ${node}"; fi
-  done
-}
-
-record_pins() {
-  local pins=''
-  if has_marker pins; then return; fi
-  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_pins); fi # in a new Swarm, every node is new
-  run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
 
 # ---- runtime: the same in every script

@@ -21,51 +21,51 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#    2431   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    2502 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    2413   POST http://docker/swarm/join  (on Docker's socket)
+#    1748   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    1335 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    1730   POST http://docker/swarm/join  (on Docker's socket)
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
-#    2540   docker service update ... --constraint-add node.id==<node> control-plane_host-3
-#    2543 ! docker node demote <old node>
-#    2545 ! docker node rm --force <old node>
+#    1373   docker service update ... --constraint-add node.id==<node> control-plane_host-3
+#    1376 ! docker node demote <old node>
+#    1378 ! docker node rm --force <old node>
 #   leave_old_cluster:
-#    2676   docker kill <container>  (of control-plane_host-3)
-#     532   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
+#    1491   docker kill <container>  (of control-plane_host-3)
+#     349   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
 #     260   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
-#     599   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
+#     988   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
 #   apply_new_address:  [rarely, if this host has moved]
-#    2483   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-3
+#    1316   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-3
 #   repoint_instances:  [rarely, if this host or the recovery host has moved]
-#    1109   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    2511   docker stop <container>  (of that instance, if it is running)
+#    2068   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
+#    1344   docker stop <container>  (of that instance, if it is running)
 #   start_member:
-#    2690   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-3  [rarely, if a rollback has scaled it down]
+#    1505   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-3  [rarely, if a rollback has scaled it down]
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
-#    2162   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2113   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+#    2233   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
+#    2184   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
 #   report_database_drift:
-#    1427   etcdctl put plan-recovery/repairs/<instance> ...
+#    1882   etcdctl put plan-recovery/repairs/<instance> ...
 #   release_promotion_holds:  [if a database node has replicas]
-#    1590   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1592   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1595   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1597   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2289   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2315   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1974   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1976   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1918   etcdctl user grant-role instance-<instance> ...
-#    1920   etcdctl del plan-recovery/quarantine/<instance>
-#    2068   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2070   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1773   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1627   etcdctl del plan-recovery/holds/<node>
-#    1853   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1855   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2302   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1853   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1855   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1614 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    2295   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    2297   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    2300   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    2302   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#    2256   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    2282   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    2679   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    2681   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    2623   etcdctl user grant-role instance-<instance> ...
+#    2625   etcdctl del plan-recovery/quarantine/<instance>
+#    2139   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    2141   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2478   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    2332   etcdctl del plan-recovery/holds/<node>
+#    2558   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    2560   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    2269   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    2558   etcdctl put plan-recovery/quarantine/<instance> ...
+#    2560   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    2319 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -274,189 +274,6 @@ start_member() {
 
 # ---- functions
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the body of a successful GET on the recovery host, or fails.
-api_get() {
-  local path="$1"
-  api_request 15 -f "${RECOVERY_API}${path}"
-}
-
-# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
-api_query() {
-  local path="$1" jq_arguments=("${@:2}")
-  local body result
-  body=$(api_get "${path}") || return
-  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
-    debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 1
-  fi
-  printf '%s\n' "${result}"
-}
-
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
-
-# Sets HOST_ENTRIES, for is_registered and get_host_field.
-load_host_entries() {
-  if ! HOST_ENTRIES=$(get_host_entries); then
-    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
-      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
-  fi
-  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-  learn_new_addresses
-  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
-}
-
-is_registered() {
-  local host="$1"
-  is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# Prints a field of a host entry, given as a jq path, or nothing.
-get_host_field() {
-  local host="$1" path="$2"
-  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
-}
-
-wait_for_healthy_hosts() {
-  local now
-  now=$(date +%s)
-  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
-    die 75 "timed out after ${DEADLINE_FRESH} s waiting for healthy hosts: ${LAST_STATE}" \
-      'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
-  fi
-}
-
-# Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
-# must also answer itself, or have reported since the given Unix time.
-probe_hosts() {
-  local since="$1"
-  local statuses host state updated_at reported api_state
-  statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
-  for host in "${@:2}"; do
-    read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
-    if [[ "${state}" != 'healthy' ]]; then
-      echo "${host} is ${state}"
-      return
-    fi
-    if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
-    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
-    if [[ "${api_state}" != 'serving' ]]; then
-      echo "${host} has not reported since ${updated_at}"
-      return
-    fi
-  done
-  echo healthy
-}
-
-# The Control Plane lists a host whose clock is 30 s off as unreachable.
-require_synchronized_clock() {
-  local header remote_time local_time skew
-  header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') || true
-  if [[ -z "${header}" ]]; then die 75 "${RECOVERY_API} does not answer" 'run this script again in a minute'; fi
-  remote_time=$(date -d "${header}" +%s)
-  local_time=$(date +%s)
-  skew=$((remote_time - local_time))
-  if ((${skew#-} > 15)); then
-    die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
-      'synchronize them, then run this script again'
-  fi
-}
-
-require_api_certificates() {
-  local argument
-  for argument in "${API_TLS[@]}"; do
-    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
-      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
-    fi
-  done
-}
-
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
-require_credentials() {
-  local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -553,109 +370,6 @@ copy_atomically() {
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-etcdctl_within() {
-  local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
-get_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
-
-# Prints the lines of get_members that belong to a server.
-get_members_of() {
-  local host="$1"
-  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
-    '$4 == name "" || index("," $2 ",", "," url ",")'
-}
-
-# Prints voter, learner, absent or unknown.
-probe_membership() {
-  local host="$1"
-  local entry role
-  if entry=$(get_members_of "${host}" 2>/dev/null); then
-    read -r _ _ role _ <<<"${entry}"
-    echo "${role:-absent}"
-  else
-    echo unknown
-  fi
-}
-
-# Removes what a failed join has left in the member list, because it blocks every later join.
-remove_stale_learner() {
-  local host="$1"
-  local ids id
-  ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
-  # Rarely: a failed join has left a learner
-  # Change: etcdctl member remove <learner>
-  for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
-}
-
-report_fault_tolerance() {
-  local count
-  count=$(get_voters | wc -l)
-  info "${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
-  if ((count == 2)); then
-    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
-  fi
-}
-
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
-}
-
-# etcdctl has no exit status for this.
-is_login_denied() {
-  local error="$1"
-  [[ "${error}" == *'authentication failed'* ]]
-}
-
-# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
-has_joined() {
-  local host="$1" api_url="$2"
-  local state api_state
-  state=$(get_host_field "${host}" .status.state)
-  if [[ "${state}" != 'healthy' ]]; then return 1; fi
-  api_state=$(probe_api "${api_url}")
-  [[ "${api_state}" == 'serving' ]]
-}
-
-verify_rejoined_server() {
-  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" voter probe_membership "${HOST}"
-  wait_for_healthy_hosts "${HOST}"
-  report_fault_tolerance
-}
-
-report_split_brain() {
-  local host="$1"
-  warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
-  info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
-}
-
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -672,144 +386,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
-get_revision_from_peer() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                   it has a leader
-#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
-#   uninitialized             it has no data
-#   unreachable               no port accepts a connection, which does not prove that it is off
-#   unknown                   a port is open, but there is no usable answer
-probe_server() {
-  local host="$1"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # Its certificate may not cover its new address yet.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
-    if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
-      return
-    fi
-  done
-  echo unreachable
-}
-
-probe_server_at() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='unknown' voters revision
-  has_leader=$(probe_leader "${client_url}")
-  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
-
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters}"
-  else
-    echo "${api_state}"
-  fi
-}
-
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
-  local answers answer host state revision voters
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if (($# == 0)); then return; fi
-  answers=$(
-    for host in "$@"; do
-      {
-        answer=$(probe_server "${host}") || answer='unknown'
-        echo "${host} ${answer}"
-      } &
-    done
-    wait
-  )
-  while read -r host state revision voters; do
-    STATE_OF["${host}"]="${state}"
-    REVISION_OF["${host}"]="${revision:-unknown}"
-    VOTERS_OF["${host}"]="${voters}"
-    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
-  done <<<"${answers}"
-}
-
-# Surveys the servers that are not members of the restored cluster. One that has a leader is part of the old cluster.
-survey_non_members() {
-  local names host
-  local -a outsiders=()
-  names=$(get_members | awk '{ print $4 }')
-  for host in "${SERVERS[@]}"; do
-    if ! is_listed "${host}" "${names}"; then outsiders+=("${host}"); fi
-  done
-  survey_servers "${outsiders[@]}"
 }
 
 # Prints the IP addresses of a host name or address.
@@ -872,127 +448,6 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
-learn_new_addresses() {
-  local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
-  while read -r host state addresses; do
-    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
-    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
-    known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${entries}"
-}
-
-# A host name follows its host by itself.
-are_new_addresses() {
-  local addresses="$1" known="$2"
-  local address
-  for address in ${addresses}; do
-    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
-  done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -1073,143 +528,6 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
-}
-
-# Another host may have moved to this address, or have been added at it.
-require_free_address() {
-  local owner
-  if ! has_moved "${HOST}"; then return 0; fi
-  owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
-    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
-  if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
-    die 78 "${ADDRESS} is the address of ${owner}" "give ${HOST} an address of its own"
-  fi
-}
-
-# Patroni cannot find etcd if the recovery host has moved, nor its own node if this host has.
-must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
-
-# The Control Plane corrects an instance's files only in an update, which needs a primary, which needs etcd. Patroni
-# reads the etcd members only when it starts.
-repoint_instances() {
-  local files file
-  files=$(list_patroni_configs)
-  while IFS= read -r file; do
-    if [[ -f "${file}" ]]; then repoint_instance "${file%/configs/*}" </dev/null; fi
-  done <<<"${files}"
-}
-
-repoint_instance() {
-  local directory="$1"
-  local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
-  corrected=$(replace_former_addresses . <"${file}")
-  if [[ "${corrected}" != "$(<"${file}")" ]]; then
-    run touch -- "${marker}"
-    corrected=$(admit_moved_hosts <<<"${corrected}")
-    # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
-    rewrite_file "${file}" <<<"${corrected}"
-  fi
-  if [[ ! -e "${marker}" ]]; then return 0; fi
-  renew_instance_certificate "${directory}"
-  restart_running_instance "${directory##*/}"
-  run rm -- "${marker}"
-}
-
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-set_marker() {
-  local name="$1"
-  run touch -- "${RUN_DIR}/${name}"
-  run sync -- "${RUN_DIR}"
-}
-
-is_abandoned() { has_marker undone || has_marker superseded; }
-
-exit_already_done() {
-  info "Already done. Next: ${NEXT}"
-  exit 0
-}
-
-require_no_partial_rollback() {
-  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
-    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
-  fi
-}
-
-is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
-
-# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
-begin_run() {
-  local directory suffix
-  if is_current_run; then return; fi
-  if has_marker id; then
-    suffix=$(openssl rand -hex 4)
-    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
-  fi
-  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
-    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
-      run touch -- "${directory}/superseded"
-    fi
-  done
-  run mkdir -p -- "${RUN_DIR}"
-  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
-}
-
-# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
-# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
-is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
-
-open_gate() {
-  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
-  run sync -- plan-recovery/joined
-}
-
-close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
-
-get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
-
-# Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
-# Reading it also proves that the cluster accepts this host's certificate and password.
-require_restored_cluster() {
-  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
-  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
-  if ! RECOVERY_ID=$(get_published_recovery_id 2>"${SCRATCH}/error"); then
-    require_accepted_login "$(<"${SCRATCH}/error")"
-    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
-  fi
-  if [[ ! "${RECOVERY_ID}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]]; then
-    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
-      "${finish}. If quorum was never lost, just start the hosts that are down"
-  fi
-  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  require_matching_incident
-}
-
-require_accepted_login() {
-  local error="$1"
-  if is_login_denied "${error}"; then
-    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
-  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
-    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
-      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
-  fi
-}
-
-require_matching_incident() {
-  local number="${RUN_DIR##*-}"
-  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
-    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
-  fi
 }
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
@@ -1342,6 +660,1143 @@ require_base_tools() {
   if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+
+# Sets HOST_ENTRIES, for is_registered and get_host_field.
+load_host_entries() {
+  if ! HOST_ENTRIES=$(get_host_entries); then
+    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  learn_new_addresses
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
+wait_for_healthy_hosts() {
+  local now
+  now=$(date +%s)
+  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
+    die 75 "timed out after ${DEADLINE_FRESH} s waiting for healthy hosts: ${LAST_STATE}" \
+      'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
+  fi
+}
+
+# Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
+# must also answer itself, or have reported since the given Unix time.
+probe_hosts() {
+  local since="$1"
+  local statuses host state updated_at reported api_state
+  statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
+  for host in "${@:2}"; do
+    read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
+    if [[ "${state}" != 'healthy' ]]; then
+      echo "${host} is ${state}"
+      return
+    fi
+    if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
+    if [[ "${api_state}" != 'serving' ]]; then
+      echo "${host} has not reported since ${updated_at}"
+      return
+    fi
+  done
+  echo healthy
+}
+
+# The Control Plane lists a host whose clock is 30 s off as unreachable.
+require_synchronized_clock() {
+  local header remote_time local_time skew
+  header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') || true
+  if [[ -z "${header}" ]]; then die 75 "${RECOVERY_API} does not answer" 'run this script again in a minute'; fi
+  remote_time=$(date -d "${header}" +%s)
+  local_time=$(date +%s)
+  skew=$((remote_time - local_time))
+  if ((${skew#-} > 15)); then
+    die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
+      'synchronize them, then run this script again'
+  fi
+}
+
+require_api_certificates() {
+  local argument
+  for argument in "${API_TLS[@]}"; do
+    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
+      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
+    fi
+  done
+}
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Prints the lines of get_members that belong to a server.
+get_members_of() {
+  local host="$1"
+  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+    '$4 == name "" || index("," $2 ",", "," url ",")'
+}
+
+# Prints voter, learner, absent or unknown.
+probe_membership() {
+  local host="$1"
+  local entry role
+  if entry=$(get_members_of "${host}" 2>/dev/null); then
+    read -r _ _ role _ <<<"${entry}"
+    echo "${role:-absent}"
+  else
+    echo unknown
+  fi
+}
+
+# Removes what a failed join has left in the member list, because it blocks every later join.
+remove_stale_learner() {
+  local host="$1"
+  local ids id
+  ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
+  # Rarely: a failed join has left a learner
+  # Change: etcdctl member remove <learner>
+  for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
+}
+
+report_fault_tolerance() {
+  local count
+  count=$(get_voters | wc -l)
+  info "${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  if ((count == 2)); then
+    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
+  fi
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# etcdctl has no exit status for this.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+probe_server() {
+  local host="$1"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
+    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='unknown' voters revision
+  has_leader=$(probe_leader "${client_url}")
+  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local answers answer host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if (($# == 0)); then return; fi
+  answers=$(
+    for host in "$@"; do
+      {
+        answer=$(probe_server "${host}") || answer='unknown'
+        echo "${host} ${answer}"
+      } &
+    done
+    wait
+  )
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+# Surveys the servers that are not members of the restored cluster. One that has a leader is part of the old cluster.
+survey_non_members() {
+  local names host
+  local -a outsiders=()
+  names=$(get_members | awk '{ print $4 }')
+  for host in "${SERVERS[@]}"; do
+    if ! is_listed "${host}" "${names}"; then outsiders+=("${host}"); fi
+  done
+  survey_servers "${outsiders[@]}"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" \
+    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+} 2>/dev/null
+
+# Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
+# the container needs the gate as a bind mount. Labels keep the settings that release_service restores.
+hold_service() {
+  local service="$1" data_dir="$2"
+  local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
+  local settings saved_delay delay mode limits limit
+  local -a changes=()
+  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
+  settings=$(get_settings_before_hold "${service}")
+  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
+  if [[ -z "${saved_delay}" ]]; then
+    changes=(--label-add "plan.recovery.env=${delay}s")
+    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
+  fi
+  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
+  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
+  # Docker reads a mount as a CSV record.
+  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
+    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+}
+
+# Prints the settings that a hold changes, separated by semicolons: the restart delay that an earlier hold has saved,
+# the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the gate opens, and under
+# those limits Swarm would give up on it.
+get_settings_before_hold() {
+  local service="$1"
+  get_service_spec "${service}" '[
+    .Labels["plan.recovery.env"] // "",
+    ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
+    ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
+    (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+      "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+      "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))] | join(";")'
+}
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
+
+# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
+set_service_address() {
+  local host="$1" service="$2"
+  local settings setting
+  local -a changes=()
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
+    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
+      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+        | from_entries) as $old
+      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+      | .PGEDGE_PEER_ADDRESSES //= [$address]
+      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
+  if [[ -z "${settings}" ]]; then return 0; fi
+  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
+  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
+  run docker_retry service update --detach "${changes[@]}" "${service}"
+}
+
+# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
+has_stale_swarm_address() {
+  local address docker_root
+  is_relocating || return 1
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir)
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || return 1
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! has_address "${address}"
+} 2>/dev/null
+
+leave_swarm() {
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
+  run docker_retry swarm leave --force
+}
+
+# Swarm starts another container in its place.
+restart_running_instance() {
+  local instance="$1"
+  local containers id
+  containers=$(docker_retry ps --quiet --filter "label=pgedge.instance.id=${instance}")
+  # Change: docker stop <container> (of that instance, if it is running)
+  for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
+}
+
+# Instances talk to each other on their database's own network, whose addresses do not change.
+admit_moved_hosts() { cat; }
+
+# Its certificate has only its name on that network.
+renew_instance_certificate() { :; }
+
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Pins a service to the node of a replacement machine, and drops the node that it replaces.
+pin_service() {
+  local service="$1" node="$2"
+  local old_node constraints constraint
+  local -a changes=()
+  old_node=$(get_pinned_node "${service}")
+  if [[ "${old_node}" == "${node}" ]]; then return; fi
+  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
+  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
+    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
+      changes+=(--constraint-rm "${constraint}")
+    fi
+  done <<<"${constraints}"
+  # Change: docker service update ... --constraint-add node.id==<node> ${service}
+  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
+  if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
+    # Irreversible: docker node demote <old node>
+    run docker_once node demote "${old_node}" || true
+    # Irreversible: docker node rm --force <old node>
+    run docker_once node rm --force "${old_node}" || true
+  fi
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
+require_service_as_planned() {
+  local container sources environment config
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then return; fi
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if ! has_data_dir_among "${sources}"; then
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+has_data_dir_among() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}")
+  while IFS= read -r source; do
+    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+kill_containers() {
+  local containers id
+  containers=$(get_containers)
+  # Change: docker kill <container> (of ${SERVICE})
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
+}
+
+# Stops a returning host's Control Plane once its gate is closed. This needs no manager: see hold_service.
+stop_returning_service() { kill_containers; }
+
+# Starts a returning host's Control Plane once its gate is open, and waits until its API answers.
+start_returning_service() {
+  local replicas
+  # Swarm starts a held service by itself, but a rollback may have scaled it down.
+  replicas=$(probe_replicas "${SERVICE}")
+  # Rarely: a rollback has scaled it down
+  # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
+  if [[ "${replicas}" == 0 ]]; then hold_service "${SERVICE}" "${DATA_DIR}"; fi
+  poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
+  if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
+  if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
+    die 75 "Docker does not start ${SERVICE}: ${LAST_STATE}" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  fi
+}
+
+# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
+# listed newest first, and one that is waiting for the restart delay has no error yet.
+require_no_service_error() {
+  local service="$1"
+  local error
+  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
+    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+  if [[ -n "${error}" ]]; then
+    die 75 "${service} does not start: ${error}" \
+      "correct the cause (docker service logs ${service} may say more), then run this script again"
+  fi
+}
+
+# Docker gives up for good if it once fails to rejoin a Swarm that was revived without it.
+probe_returning_service() {
+  local service_state node_state
+  service_state=$(get_service_state)
+  if [[ "${service_state}" == 'running' ]]; then
+    probe_api "${API_URL}"
+    return
+  fi
+  node_state=$(docker_once info --format '{{json .}}' | jq -r .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
+}
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+set_marker() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run sync -- "${RUN_DIR}"
+}
+
+is_abandoned() { has_marker undone || has_marker superseded; }
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
+require_no_partial_rollback() {
+  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
+    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
+  fi
+}
+
+is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
+
+# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
+begin_run() {
+  local directory suffix
+  if is_current_run; then return; fi
+  if has_marker id; then
+    suffix=$(openssl rand -hex 4)
+    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+  fi
+  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
+    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
+      run touch -- "${directory}/superseded"
+    fi
+  done
+  run mkdir -p -- "${RUN_DIR}"
+  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
+}
+
+# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
+# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
+is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
+open_gate() {
+  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
+  run sync -- plan-recovery/joined
+}
+
+close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
+
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+
+# Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
+# Reading it also proves that the cluster accepts this host's certificate and password.
+require_restored_cluster() {
+  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
+  if ! RECOVERY_ID=$(get_published_recovery_id 2>"${SCRATCH}/error"); then
+    require_accepted_login "$(<"${SCRATCH}/error")"
+    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
+  fi
+  if [[ ! "${RECOVERY_ID}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]]; then
+    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
+      "${finish}. If quorum was never lost, just start the hosts that are down"
+  fi
+  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
+  require_matching_incident
+}
+
+require_accepted_login() {
+  local error="$1"
+  if is_login_denied "${error}"; then
+    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
+  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
+    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
+      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
+  fi
+}
+
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# Finds out whether this machine is in the recovery host's Swarm, and sets SWARM_MEMBERSHIP to member, foreign or
+# none. If it has to join, this also reads the join token for the given role.
+assess_swarm_membership() {
+  local role="$1"
+  poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
+    probe_swarm_membership || true
+  read -r SWARM_MEMBERSHIP SWARM_NODE <<<"${LAST_STATE}"
+  debug "Swarm membership: ${SWARM_MEMBERSHIP} ${SWARM_NODE}"
+  case "${SWARM_MEMBERSHIP}" in
+    member) ;;
+    foreign | none) require_swarm_token "${role}" ;;
+    locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    *)
+      die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${SWARM_MEMBERSHIP}" \
+        'systemctl restart docker, wait a minute, then run this script again. If that does not help: docker swarm leave --force'
+      ;;
+  esac
+}
+
+# Compares node IDs rather than addresses, because the Swarm may use another network than etcd. While Docker
+# reconnects, its list of managers is incomplete, so a missing recovery host does not prove that it is another Swarm.
+probe_swarm_membership() {
+  local node_state manager known_managers
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  manager=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
+  known_managers=$(get_docker_info '.Swarm.RemoteManagers[]?.NodeID')
+  if [[ "${node_state}" == 'inactive' ]]; then
+    echo none
+  elif has_stale_swarm_address; then
+    echo foreign
+  elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
+    get_docker_info '"member \(.Swarm.NodeID)"'
+  elif is_only_manager || has_foreign_swarm_certificate; then
+    echo foreign
+  else
+    echo "${node_state:-unknown}"
+  fi
+}
+
+# A second revival, made here, forks the Swarm and keeps its certificates. Docker counts managers only under a leader.
+is_only_manager() {
+  jq -e '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
+    <<<"${DOCKER_INFO}" >/dev/null
+}
+
+has_foreign_swarm_certificate() {
+  local docker_root own_id remote_id
+  docker_root=$(get_docker_info .DockerRootDir)
+  own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
+  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER}" </dev/null | get_swarm_id) || true
+  [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
+} 2>/dev/null
+
+get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
+
+# Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
+# Given Docker's whole join command, it also takes SWARM_MANAGER from it: the Swarm may use another network than etcd.
+require_swarm_token() {
+  local role="$1"
+  local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
+  SWARM_TOKEN=''
+  if is_dry_run && [[ "${file:--}" == '-' || -p "${file}" ]]; then
+    info "You will need the Swarm's join token. To get it, ${how}"
+    return
+  elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
+    info "Paste the line with the Swarm's join token (${how}):"
+    read -rs SWARM_TOKEN || true
+  elif [[ -r "${file}" ]]; then
+    SWARM_TOKEN=$(<"${file}")
+  fi
+  if [[ ! "${SWARM_TOKEN}" =~ (SWMTKN-[A-Za-z0-9-]+)(\ +([^[:space:]]+:[0-9]+))? ]]; then
+    die 64 "the Swarm's join token is required${file:+, and ${file} does not contain one}" \
+      "${how}; then add --swarm-token-file FILE here, or - to paste it"
+  fi
+  SWARM_TOKEN="${BASH_REMATCH[1]}"
+  SWARM_MANAGER="${BASH_REMATCH[3]:-${RECOVERY_MANAGER}}"
+}
+
+# This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
+join_swarm() {
+  local address='' # Docker then advertises the address from which it reaches the manager
+  if [[ "${SWARM_MANAGER}" == "${RECOVERY_MANAGER}" ]]; then
+    address=$(get_advertise_address)
+  fi
+  jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
+    '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
+    <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
+  # Rarely: this machine is in another Swarm, or has moved
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
+    resign_as_manager
+    leave_swarm
+  fi
+  # Change: POST http://docker/swarm/join (on Docker's socket)
+  run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
+    --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
+  if [[ -s "${SCRATCH}/output" ]]; then
+    die 75 "could not join the Swarm at ${SWARM_MANAGER}: $(<"${SCRATCH}/output")" \
+      'check the token and ports 2377 and 7946, or run docker swarm join yourself; then run this script again'
+  fi
+}
+
+# A machine that has moved may have become a manager next to the recovery host again, and its quorum would miss it.
+resign_as_manager() {
+  local node state
+  is_relocating || return 0
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  state=$(probe_manager_role)
+  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node); fi
+  if [[ "${state}" != 'ready' ]]; then return 0; fi
+  # Change: docker node demote <this node>
+  run docker_retry node demote "${node}"
+  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' other probe_manager_role
+}
+
+probe_manager_role() {
+  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end' \
+    || echo unknown
+} 2>/dev/null
+
+# Succeeds if this machine is, or is about to become, another Swarm node than the cluster has on record.
+is_new_node() {
+  local recorded
+  recorded=$(get_host_field "${HOST}" .cohort.member_id)
+  [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
+}
+
+wait_to_become_manager() {
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
+}
+
+pin_service_here() {
+  local node
+  wait_to_become_manager
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  pin_service "${SERVICE}" "${node}"
+}
+
+# Old managers may have elected a leader of their own. In their Swarm, the recovery host is down.
+probe_recovery_node() {
+  local node
+  node=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
+  docker_once node inspect "${node}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+} 2>/dev/null
+
+# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
+# address from which it reaches a server.
+get_advertise_address() {
+  local address ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    for ip_address in $(get_ip_addresses "${address}" || true); do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
 }
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
@@ -1514,6 +1969,8 @@ get_instance_directory() {
   get_database_resources "${database}" | jq -er --arg id "${instance}-data" '.["filesystem.dir"][$id].full_path'
 }
 
+get_hold_name() { echo plan-recovery-hold; }
+
 # Prints SQL that returns the state of an instance:
 #   is_primary, timeline, position   where it is in its WAL
 #   history      a checksum of its timeline's history, because two instances can give one number to different timelines
@@ -1577,7 +2034,255 @@ probe_commits() {
     FROM jsonb_each_text('${commits}')"
 }
 
-get_hold_name() { echo plan-recovery-hold; }
+# Another host may have moved to this address, or have been added at it.
+require_free_address() {
+  local owner
+  if ! has_moved "${HOST}"; then return 0; fi
+  owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
+    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
+  if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
+    die 78 "${ADDRESS} is the address of ${owner}" "give ${HOST} an address of its own"
+  fi
+}
+
+# Patroni cannot find etcd if the recovery host has moved, nor its own node if this host has.
+must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
+
+# The Control Plane corrects an instance's files only in an update, which needs a primary, which needs etcd. Patroni
+# reads the etcd members only when it starts.
+repoint_instances() {
+  local files file
+  files=$(list_patroni_configs)
+  while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then repoint_instance "${file%/configs/*}" </dev/null; fi
+  done <<<"${files}"
+}
+
+repoint_instance() {
+  local directory="$1"
+  local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
+  corrected=$(replace_former_addresses . <"${file}")
+  if [[ "${corrected}" != "$(<"${file}")" ]]; then
+    run touch -- "${marker}"
+    corrected=$(admit_moved_hosts <<<"${corrected}")
+    # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
+    rewrite_file "${file}" <<<"${corrected}"
+  fi
+  if [[ ! -e "${marker}" ]]; then return 0; fi
+  renew_instance_certificate "${directory}"
+  restart_running_instance "${directory##*/}"
+  run rm -- "${marker}"
+}
+
+# Prints the services of all databases as a JSON array, or nothing if there are none.
+get_database_services() {
+  local service_ids
+  local -a services
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
+  if [[ -z "${service_ids}" ]]; then return 0; fi
+  mapfile -t services <<<"${service_ids}"
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+}
+
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
+# Prints the databases that have a service in the Swarm or an instance on this host's disk.
+list_deployed_databases() {
+  list_patroni_databases
+  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
+}
+
+describe_stopping_instances() {
+  local database="$1"
+  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# network, so psql runs there with an instance's certificate, as Spock does.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local resources connection containers
+  local -a psql_command
+  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
+  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
+    | "host=\(.PeerHost) port=\(.PeerPort) "
+      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
+    <<<"${resources}") || return
+  psql_command=(env "PGDATABASE=${database_name}"
+    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  if [[ -n "${containers}" ]]; then
+    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  else
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
+  fi
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data. Ordinary containers cannot attach to a database's network.
+run_beside_instance() (
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
+  local -a options
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+)
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
+}
+
+# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
+# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
+restore_database_services() {
+  local databases database node_ids nodes
+  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  if [[ -z "${databases}" ]]; then return 0; fi
+  node_ids=$(docker_retry node ls --quiet)
+  # A host that has not returned yet still reports its node id in the old Swarm.
+  # shellcheck disable=SC2016  # jq variables
+  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
+    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ') || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
+  for database in ${databases}; do
+    restore_database "${database}" "${nodes}"
+  done
+  repin_database_services "${nodes}"
+}
+
+# A host that left the Swarm and joined it again has a new node id, while its services still name the old one.
+repin_database_services() {
+  local nodes="$1"
+  local changes service old_constraint new_constraint
+  changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
+    .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
+    | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
+  if [[ -z "${changes}" ]]; then return 0; fi
+  while read -r service old_constraint new_constraint; do
+    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+    run docker_retry service update --detach --no-resolve-image \
+      --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
+  done <<<"${changes}"
+}
+
+restore_database() {
+  local database="$1" nodes="$2"
+  local resources stopped networks services requests kind name body
+  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
+  if [[ "${resources}" == '{}' ]]; then return 0; fi
+  stopped=$(list_stopped_instances "${database}")
+  networks=$(docker_retry network ls --format '{{.Name}}')
+  services=$(get_service_names)
+  requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
+  if [[ -z "${requests}" ]]; then return 0; fi
+  while read -r kind name body; do
+    create_swarm_object "${kind}" "${name}" <<<"${body}"
+  done <<<"${requests}"
+}
+
+# Reads a database's resources, and prints KIND NAME BODY for each missing network and service. A network keeps
+# its subnet, which pg_hba.conf depends on. A service gets its host's new node id and the network's name.
+build_swarm_requests() {
+  local nodes="$1" networks="$2" services="$3" stopped="$4"
+  jq -r --argjson nodes "${nodes}" --arg networks "${networks}" --arg services "${services}" \
+    --arg stopped "${stopped}" '
+    def listed($lines): IN($lines / "\n" | .[]);
+
+    [.["swarm.network"][]? | select(.network_id != "")] as $stored
+    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
+    | ($stored[] | select(.name | listed($networks) | not)
+        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
+          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
+        | "network \(.Name) \(tojson)"),
+      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
+        | select(.Name and (.Name | listed($services) | not))
+        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
+        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
+        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
+        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
+        | "service \(.Name) \(tojson)")'
+}
+
+# Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
+create_swarm_object() {
+  local kind="$1" name="$2"
+  local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
+  debug "run: POST /${kind}s/create for ${name}"
+  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
+  status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
+    -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
+    || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
+  case "${status}" in
+    201) info "Recreated ${kind} ${name}" ;;
+    409) ;; # Another returning host has just created it.
+    *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
+  esac
+}
+
+# Prints the host on which a script can restart an instance.
+get_controlling_host() { echo "${RECOVERY_HOST}"; }
+
+get_instance_service() {
+  local instance="$1"
+  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
+}
+
+scale_instance() {
+  local instance="$1" replicas="$2"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service scale <Postgres service>=${replicas}
+  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
+}
+
+start_instance() {
+  local instance="$1"
+  scale_instance "${instance}" 1
+}
+
+restart_instance() {
+  local instance="$1"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service update --force ... <Postgres service>
+  run docker_once service update --force --detach --no-resolve-image "${service}"
+}
+
+# Runs the pg_waldump of the instance's own image, with its data mounted read-only.
+read_wal() {
+  local instance="$1" directory="$2" options=("${@:3}")
+  local database id image mount
+  database=$(jq -r .database <<<"${instance}")
+  id=$(jq -r .id <<<"${instance}")
+  image=$(get_database_resources "${database}" \
+    | jq -er --arg id "${id}" '.["swarm.postgres_service_spec"][$id].spec.TaskTemplate.ContainerSpec.Image') || return 2
+  mount=$(jq -nr --arg source "source=${directory}" '["type=bind", $source, "target=/opt/pgedge/data", "readonly"] | @csv')
+  # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
+  docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
+    --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
+}
 
 # Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
 hold_node() {
@@ -1995,731 +2700,26 @@ resume_stopped_instances() {
   done
 }
 
-# Reads paths inside a container, and prints where its mounts put them on this host.
-map_container_paths() {
-  local mounts="$1"
-  jq -Rr --argjson mounts "${mounts}" '. as $path
-    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
-    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
+has_joined() {
+  local host="$1" api_url="$2"
+  local state api_state
+  state=$(get_host_field "${host}" .status.state)
+  if [[ "${state}" != 'healthy' ]]; then return 1; fi
+  api_state=$(probe_api "${api_url}")
+  [[ "${api_state}" == 'serving' ]]
 }
 
-# Prints the services of all databases as a JSON array, or nothing if there are none.
-get_database_services() {
-  local service_ids
-  local -a services
-  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
-  if [[ -z "${service_ids}" ]]; then return 0; fi
-  mapfile -t services <<<"${service_ids}"
-  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+verify_rejoined_server() {
+  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" voter probe_membership "${HOST}"
+  wait_for_healthy_hosts "${HOST}"
+  report_fault_tolerance
 }
 
-list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
-
-# Prints the databases that have a service in the Swarm or an instance on this host's disk.
-list_deployed_databases() {
-  list_patroni_databases
-  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
-}
-
-describe_stopping_instances() {
-  local database="$1"
-  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
-}
-
-# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# network, so psql runs there with an instance's certificate, as Spock does.
-query_instance() {
-  local database="$1" instance="$2" database_name="$3" sql="$4"
-  local resources connection containers
-  local -a psql_command
-  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
-  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
-    | "host=\(.PeerHost) port=\(.PeerPort) "
-      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
-    <<<"${resources}") || return
-  psql_command=(env "PGDATABASE=${database_name}"
-    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
-    --filter "label=pgedge.database.id=${database}") || return
-  if [[ -n "${containers}" ]]; then
-    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
-  else
-    # Rarely: the database has no instance on this host
-    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
-  fi
-}
-
-# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
-# and certificates but not its data. Ordinary containers cannot attach to a database's network.
-run_beside_instance() (
-  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
-  local -a options
-  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
-    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
-      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
-        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
-      .ContainerSpec.Image') || return
-  mapfile -t options <<<"${option_lines}"
-
-  exec {lock}>"${SCRATCH}/${service}.lock"
-  flock "${lock}" # a database's queries take turns with the one service
-  # Change: docker service rm ${service}
-  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
-  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
-  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
-    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" || status=$?
-  docker_retry service rm "${service}" >/dev/null
-  return "${status}"
-)
-
-probe_service_task() {
-  local service="$1"
-  local state
-  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
-  echo "${state%% *}"
-}
-
-# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
-# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
-restore_database_services() {
-  local databases database node_ids nodes
-  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  if [[ -z "${databases}" ]]; then return 0; fi
-  node_ids=$(docker_retry node ls --quiet)
-  # A host that has not returned yet still reports its node id in the old Swarm.
-  # shellcheck disable=SC2016  # jq variables
-  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
-    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
-    ') || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
-  for database in ${databases}; do
-    restore_database "${database}" "${nodes}"
-  done
-  repin_database_services "${nodes}"
-}
-
-# A host that left the Swarm and joined it again has a new node id, while its services still name the old one.
-repin_database_services() {
-  local nodes="$1"
-  local changes service old_constraint new_constraint
-  changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
-    .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
-    | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
-  if [[ -z "${changes}" ]]; then return 0; fi
-  while read -r service old_constraint new_constraint; do
-    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
-    run docker_retry service update --detach --no-resolve-image \
-      --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
-  done <<<"${changes}"
-}
-
-restore_database() {
-  local database="$1" nodes="$2"
-  local resources stopped networks services requests kind name body
-  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
-  if [[ "${resources}" == '{}' ]]; then return 0; fi
-  stopped=$(list_stopped_instances "${database}")
-  networks=$(docker_retry network ls --format '{{.Name}}')
-  services=$(get_service_names)
-  requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
-  if [[ -z "${requests}" ]]; then return 0; fi
-  while read -r kind name body; do
-    create_swarm_object "${kind}" "${name}" <<<"${body}"
-  done <<<"${requests}"
-}
-
-# Reads a database's resources, and prints KIND NAME BODY for each missing network and service. A network keeps
-# its subnet, which pg_hba.conf depends on. A service gets its host's new node id and the network's name.
-build_swarm_requests() {
-  local nodes="$1" networks="$2" services="$3" stopped="$4"
-  jq -r --argjson nodes "${nodes}" --arg networks "${networks}" --arg services "${services}" \
-    --arg stopped "${stopped}" '
-    def listed($lines): IN($lines / "\n" | .[]);
-
-    [.["swarm.network"][]? | select(.network_id != "")] as $stored
-    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
-    | ($stored[] | select(.name | listed($networks) | not)
-        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
-          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
-        | "network \(.Name) \(tojson)"),
-      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
-        | select(.Name and (.Name | listed($services) | not))
-        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
-        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
-        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
-        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
-        | "service \(.Name) \(tojson)")'
-}
-
-# Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
-create_swarm_object() {
-  local kind="$1" name="$2"
-  local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
-  debug "run: POST /${kind}s/create for ${name}"
-  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
-  status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
-    -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
-    || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
-  case "${status}" in
-    201) info "Recreated ${kind} ${name}" ;;
-    409) ;; # Another returning host has just created it.
-    *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
-  esac
-}
-
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + DEADLINE_SWARM))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# For probes. Docker itself takes 20 s to give up on finding a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
-load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
-
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-# Prints the newest container of this host's service as JSON, or nothing if there is none.
-get_latest_container() {
-  local id container
-  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
-    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
-    if [[ -z "${id}" ]]; then return; fi
-    if container=$(docker_once inspect "${id}" 2>&1); then
-      jq -c '.[0]' <<<"${container}"
-      return
-    fi
-  done
-  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
-}
-
-get_service_names() { docker_retry service ls --format '{{.Name}}'; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
-# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" \
-    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
-} 2>/dev/null
-
-# Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
-# the container needs the gate as a bind mount. Labels keep the settings that release_service restores.
-hold_service() {
-  local service="$1" data_dir="$2"
-  local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
-  local settings saved_delay delay mode limits limit
-  local -a changes=()
-  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  settings=$(get_settings_before_hold "${service}")
-  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
-  if [[ -z "${saved_delay}" ]]; then
-    changes=(--label-add "plan.recovery.env=${delay}s")
-    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
-  fi
-  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
-  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
-  # Docker reads a mount as a CSV record.
-  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
-    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
-}
-
-# Prints the settings that a hold changes, separated by semicolons: the restart delay that an earlier hold has saved,
-# the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the gate opens, and under
-# those limits Swarm would give up on it.
-get_settings_before_hold() {
-  local service="$1"
-  get_service_spec "${service}" '[
-    .Labels["plan.recovery.env"] // "",
-    ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
-    ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
-    (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
-      "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-      "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))] | join(";")'
-}
-
-# Prints the host on which a script can restart an instance.
-get_controlling_host() { echo "${RECOVERY_HOST}"; }
-
-get_instance_service() {
-  local instance="$1"
-  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
-}
-
-scale_instance() {
-  local instance="$1" replicas="$2"
-  local service
-  service=$(get_instance_service "${instance}")
-  # Change: docker service scale <Postgres service>=${replicas}
-  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
-}
-
-start_instance() {
-  local instance="$1"
-  scale_instance "${instance}" 1
-}
-
-restart_instance() {
-  local instance="$1"
-  local service
-  service=$(get_instance_service "${instance}")
-  # Change: docker service update --force ... <Postgres service>
-  run docker_once service update --force --detach --no-resolve-image "${service}"
-}
-
-# Runs the pg_waldump of the instance's own image, with its data mounted read-only.
-read_wal() {
-  local instance="$1" directory="$2" options=("${@:3}")
-  local database id image mount
-  database=$(jq -r .database <<<"${instance}")
-  id=$(jq -r .id <<<"${instance}")
-  image=$(get_database_resources "${database}" \
-    | jq -er --arg id "${id}" '.["swarm.postgres_service_spec"][$id].spec.TaskTemplate.ContainerSpec.Image') || return 2
-  mount=$(jq -nr --arg source "source=${directory}" '["type=bind", $source, "target=/opt/pgedge/data", "readonly"] | @csv')
-  # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
-  docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
-    --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
-}
-
-# Finds out whether this machine is in the recovery host's Swarm, and sets SWARM_MEMBERSHIP to member, foreign or
-# none. If it has to join, this also reads the join token for the given role.
-assess_swarm_membership() {
-  local role="$1"
-  poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
-    probe_swarm_membership || true
-  read -r SWARM_MEMBERSHIP SWARM_NODE <<<"${LAST_STATE}"
-  debug "Swarm membership: ${SWARM_MEMBERSHIP} ${SWARM_NODE}"
-  case "${SWARM_MEMBERSHIP}" in
-    member) ;;
-    foreign | none) require_swarm_token "${role}" ;;
-    locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
-    *)
-      die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${SWARM_MEMBERSHIP}" \
-        'systemctl restart docker, wait a minute, then run this script again. If that does not help: docker swarm leave --force'
-      ;;
-  esac
-}
-
-# Compares node IDs rather than addresses, because the Swarm may use another network than etcd. While Docker
-# reconnects, its list of managers is incomplete, so a missing recovery host does not prove that it is another Swarm.
-probe_swarm_membership() {
-  local node_state manager known_managers
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
-  node_state=$(get_docker_info .Swarm.LocalNodeState)
-  manager=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
-  known_managers=$(get_docker_info '.Swarm.RemoteManagers[]?.NodeID')
-  if [[ "${node_state}" == 'inactive' ]]; then
-    echo none
-  elif has_stale_swarm_address; then
-    echo foreign
-  elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
-    get_docker_info '"member \(.Swarm.NodeID)"'
-  elif is_only_manager || has_foreign_swarm_certificate; then
-    echo foreign
-  else
-    echo "${node_state:-unknown}"
-  fi
-}
-
-# A second revival, made here, forks the Swarm and keeps its certificates. Docker counts managers only under a leader.
-is_only_manager() {
-  jq -e '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
-    <<<"${DOCKER_INFO}" >/dev/null
-}
-
-has_foreign_swarm_certificate() {
-  local docker_root own_id remote_id
-  docker_root=$(get_docker_info .DockerRootDir)
-  own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
-  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER}" </dev/null | get_swarm_id) || true
-  [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
-} 2>/dev/null
-
-get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
-
-# Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# Given Docker's whole join command, it also takes SWARM_MANAGER from it: the Swarm may use another network than etcd.
-require_swarm_token() {
-  local role="$1"
-  local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
-  SWARM_TOKEN=''
-  if is_dry_run && [[ "${file:--}" == '-' || -p "${file}" ]]; then
-    info "You will need the Swarm's join token. To get it, ${how}"
-    return
-  elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
-    info "Paste the line with the Swarm's join token (${how}):"
-    read -rs SWARM_TOKEN || true
-  elif [[ -r "${file}" ]]; then
-    SWARM_TOKEN=$(<"${file}")
-  fi
-  if [[ ! "${SWARM_TOKEN}" =~ (SWMTKN-[A-Za-z0-9-]+)(\ +([^[:space:]]+:[0-9]+))? ]]; then
-    die 64 "the Swarm's join token is required${file:+, and ${file} does not contain one}" \
-      "${how}; then add --swarm-token-file FILE here, or - to paste it"
-  fi
-  SWARM_TOKEN="${BASH_REMATCH[1]}"
-  SWARM_MANAGER="${BASH_REMATCH[3]:-${RECOVERY_MANAGER}}"
-}
-
-# This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
-join_swarm() {
-  local address='' # Docker then advertises the address from which it reaches the manager
-  if [[ "${SWARM_MANAGER}" == "${RECOVERY_MANAGER}" ]]; then
-    address=$(get_advertise_address)
-  fi
-  jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
-    '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
-    <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
-  # Rarely: this machine is in another Swarm, or has moved
-  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
-    resign_as_manager
-    leave_swarm
-  fi
-  # Change: POST http://docker/swarm/join (on Docker's socket)
-  run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
-    --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
-  if [[ -s "${SCRATCH}/output" ]]; then
-    die 75 "could not join the Swarm at ${SWARM_MANAGER}: $(<"${SCRATCH}/output")" \
-      'check the token and ports 2377 and 7946, or run docker swarm join yourself; then run this script again'
-  fi
-}
-
-# A machine that has moved may have become a manager next to the recovery host again, and its quorum would miss it.
-resign_as_manager() {
-  local node state
-  is_relocating || return 0
-  load_docker_info
-  node=$(get_docker_info .Swarm.NodeID)
-  state=$(probe_manager_role)
-  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node); fi
-  if [[ "${state}" != 'ready' ]]; then return 0; fi
-  # Change: docker node demote <this node>
-  run docker_retry node demote "${node}"
-  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' other probe_manager_role
-}
-
-probe_manager_role() {
-  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end' \
-    || echo unknown
-} 2>/dev/null
-
-# Succeeds if this machine is, or is about to become, another Swarm node than the cluster has on record.
-is_new_node() {
-  local recorded
-  recorded=$(get_host_field "${HOST}" .cohort.member_id)
-  [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
-}
-
-wait_to_become_manager() {
-  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
-}
-
-pin_service_here() {
-  local node
-  wait_to_become_manager
-  load_docker_info
-  node=$(get_docker_info .Swarm.NodeID)
-  pin_service "${SERVICE}" "${node}"
-}
-
-# Old managers may have elected a leader of their own. In their Swarm, the recovery host is down.
-probe_recovery_node() {
-  local node
-  node=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
-  docker_once node inspect "${node}" | jq -ner 'input[0].Status.State | strings' || echo unknown
-} 2>/dev/null
-
-apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
-
-# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
-set_service_address() {
-  local host="$1" service="$2"
-  local settings setting
-  local -a changes=()
-  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
-    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
-      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
-        | from_entries) as $old
-      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
-      | .PGEDGE_PEER_ADDRESSES //= [$address]
-      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
-  if [[ -z "${settings}" ]]; then return 0; fi
-  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
-  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
-  run docker_retry service update --detach "${changes[@]}" "${service}"
-}
-
-# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
-has_stale_swarm_address() {
-  local address docker_root
-  is_relocating || return 1
-  address=$(get_docker_info .Swarm.NodeAddr)
-  if [[ -z "${address}" ]]; then
-    docker_root=$(get_docker_info .DockerRootDir)
-    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
-      || return 1
-    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
-  fi
-  is_ip_address "${address}" && ! has_address "${address}"
-} 2>/dev/null
-
-leave_swarm() {
-  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
-  run docker_retry swarm leave --force
-}
-
-# Swarm starts another container in its place.
-restart_running_instance() {
-  local instance="$1"
-  local containers id
-  containers=$(docker_retry ps --quiet --filter "label=pgedge.instance.id=${instance}")
-  # Change: docker stop <container> (of that instance, if it is running)
-  for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
-}
-
-# Instances talk to each other on their database's own network, whose addresses do not change.
-admit_moved_hosts() { cat; }
-
-# Its certificate has only its name on that network.
-renew_instance_certificate() { :; }
-
-# Prints the node ID in a service's constraints, or nothing.
-get_pinned_node() {
-  local service="$1"
-  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
-}
-
-# Pins a service to the node of a replacement machine, and drops the node that it replaces.
-pin_service() {
-  local service="$1" node="$2"
-  local old_node constraints constraint
-  local -a changes=()
-  old_node=$(get_pinned_node "${service}")
-  if [[ "${old_node}" == "${node}" ]]; then return; fi
-  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
-  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
-    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
-      changes+=(--constraint-rm "${constraint}")
-    fi
-  done <<<"${constraints}"
-  # Change: docker service update ... --constraint-add node.id==<node> ${service}
-  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
-  if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
-    # Irreversible: docker node demote <old node>
-    run docker_once node demote "${old_node}" || true
-    # Irreversible: docker node rm --force <old node>
-    run docker_once node rm --force "${old_node}" || true
-  fi
-}
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) echo unknown ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  fi
-}
-
-# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
-# address from which it reaches a server.
-get_advertise_address() {
-  local address ip_address
-  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    for ip_address in $(get_ip_addresses "${address}" || true); do
-      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
-      if [[ "${address}" == "${ADDRESS}" ]]; then
-        echo "${ip_address}"
-      else
-        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
-      fi
-      return
-    done
-  done
-  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
-}
-
-require_service_manager() { require_commands 'docker'; }
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
-require_service_as_planned() {
-  local container sources environment config
-  container=$(get_latest_container)
-  if [[ -z "${container}" ]]; then return; fi
-  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if ! has_data_dir_among "${sources}"; then
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
-  fi
-  environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  config=$(get_config_path "${container}")
-  require_planned_ports "${SERVICE}" "${environment}" "${config}"
-}
-
-# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
-require_planned_ports() {
-  local subject="$1" environment="$2" config="$3"
-  local key variable port
-  local -A planned=([http.port]="${API_URL##*:}")
-  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
-  if is_one_of "${HOST}" "${SERVERS[@]}"; then
-    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
-  fi
-  for key in "${!planned[@]}"; do
-    variable="PGEDGE_${key/./__}"
-    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
-    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
-      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
-        'correct the inventory, and compile again'
-    fi
-  done
-}
-
-# Prints where a container's configuration file is on this host, or nothing.
-get_config_path() {
-  local container="$1"
-  local path mounts
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
-  if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  map_container_paths "${mounts}" <<<"${path}"
-}
-
-has_data_dir_among() {
-  local sources="$1"
-  local data_dir source resolved
-  data_dir=$(realpath -m -- "${DATA_DIR}")
-  while IFS= read -r source; do
-    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
-  done <<<"${sources}"
-  return 1
-}
-
-# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
-kill_containers() {
-  local containers id
-  containers=$(get_containers)
-  # Change: docker kill <container> (of ${SERVICE})
-  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
-  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
-}
-
-# Stops a returning host's Control Plane once its gate is closed. This needs no manager: see hold_service.
-stop_returning_service() { kill_containers; }
-
-# Starts a returning host's Control Plane once its gate is open, and waits until its API answers.
-start_returning_service() {
-  local replicas
-  # Swarm starts a held service by itself, but a rollback may have scaled it down.
-  replicas=$(probe_replicas "${SERVICE}")
-  # Rarely: a rollback has scaled it down
-  # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
-  if [[ "${replicas}" == 0 ]]; then hold_service "${SERVICE}" "${DATA_DIR}"; fi
-  poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
-  if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
-  if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
-    die 75 "Docker does not start ${SERVICE}: ${LAST_STATE}" \
-      'systemctl restart docker, wait a minute, then run this script again'
-  fi
-}
-
-# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
-# listed newest first, and one that is waiting for the restart delay has no error yet.
-require_no_service_error() {
-  local service="$1"
-  local error
-  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
-    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
-  if [[ -n "${error}" ]]; then
-    die 75 "${service} does not start: ${error}" \
-      "correct the cause (docker service logs ${service} may say more), then run this script again"
-  fi
-}
-
-# Docker gives up for good if it once fails to rejoin a Swarm that was revived without it.
-probe_returning_service() {
-  local service_state node_state
-  service_state=$(get_service_state)
-  if [[ "${service_state}" == 'running' ]]; then
-    probe_api "${API_URL}"
-    return
-  fi
-  node_state=$(docker_once info --format '{{json .}}' | jq -r .Swarm.LocalNodeState)
-  if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
+report_split_brain() {
+  local host="$1"
+  warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
+  info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
 }
 
 # ---- runtime: the same in every script

@@ -22,18 +22,18 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1889   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1891   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1765   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1767   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   restart_hosts:
-#    2185   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
+#    1354   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
 #   close_recovery:
-#    2258   docker node update --label-rm plan.recovery <node>
-#    1983   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
-#    1934   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
+#    1236   docker node update --label-rm plan.recovery <node>
+#    1859   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
+#    1810   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
 #   verify_databases:
-#    1889   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1891   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1719   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    1765   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1767   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2251   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -203,6 +203,533 @@ report_cluster() {
 
 # ---- functions
 
+get_existing_parent() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  sync -- "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  sync -- "${path%/*}"
+}
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Prints the IP addresses of a host name or address.
+get_ip_addresses() {
+  local address="$1"
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+    printf '%s\n' "${address}"
+  else
+    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+  fi
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_family() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
+has_address() {
+  local address="$1"
+  local ip_address route
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Prints a URL with another address in it.
+get_url_at() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+}
+
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening() (
+  local seconds="$1"
+  local endpoint
+  for endpoint in "${@:2}"; do
+    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
+  done
+  wait
+)
+
+# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+http_request() {
+  local seconds="$1"
+  with_timeout "$((seconds + 3))" \
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
+fill_sql() {
+  local sql variable value quote="'"
+  IFS= read -rd '' sql || true
+  for variable in "$@"; do
+    value="${variable#*=}"
+    value="${value//"${quote}"/"${quote}${quote}"}"
+    sql="${sql//":${quote}${variable%%=*}${quote}"/"${quote}${value}${quote}"}"
+  done
+  printf '%s' "${sql}"
+}
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+}
+
+# Succeeds until the uptime has reached a deadline.
+is_before() {
+  local deadline="$1"
+  local now
+  now=$(get_uptime)
+  ((now < deadline))
+}
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# Prints the bundle's inventory with the new addresses, or nothing if no host has moved or the script was copied alone.
+get_corrected_inventory() {
+  local file
+  if ! has_moves; then return 0; fi
+  for file in "${SELF%/*}"/{,../}inventory.json; do
+    if [[ -f "${file}" ]]; then
+      replace_former_addresses . <"${file}"
+      return
+    fi
+  done
+}
+
+is_corrected_inventory_pending() {
+  local corrected
+  corrected=$(get_corrected_inventory)
+  [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
+}
+
+write_corrected_inventory() {
+  local corrected
+  corrected=$(get_corrected_inventory)
+  run write_file plan-recovery/inventory.json <<<"${corrected}"
+}
+
+# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+require_silent_former_addresses() {
+  local host former url listening
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
+    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
+      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+  fi
+}
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
   local seconds="$1"
@@ -289,96 +816,6 @@ probe_hosts() {
   echo healthy
 }
 
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
-  require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
-require_credentials() {
-  local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-get_existing_parent() {
-  local path="$1"
-  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
-  printf '%s\n' "${path:-/}"
-}
-
-# Writes standard input to a file, which appears complete or not at all, even across a power cut.
-write_file() {
-  local path="$1"
-  cat >"${path}.new"
-  sync -- "${path}.new"
-  mv -T -- "${path}.new" "${path}"
-  sync -- "${path%/*}"
-}
-
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -452,48 +889,6 @@ get_stored_value() {
 is_login_denied() {
   local error="$1"
   [[ "${error}" == *'authentication failed'* ]]
-}
-
-# Succeeds if the first argument equals one of the others.
-is_one_of() {
-  local wanted="$1"
-  local candidate
-  for candidate in "${@:2}"; do
-    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
-  done
-  return 1
-}
-
-# Succeeds if a list, separated by commas or white space, has exactly this item.
-is_listed() {
-  local wanted="$1" list="$2"
-  local -a items
-  read -ra items <<<"${list//[,$'\n']/ }"
-  is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
 }
 
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
@@ -619,320 +1014,236 @@ survey_non_members() {
   survey_servers "${outsiders[@]}"
 }
 
-# Prints the IP addresses of a host name or address.
-get_ip_addresses() {
-  local address="$1"
-  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
-    printf '%s\n' "${address}"
-  else
-    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
   fi
 }
 
-is_ip_address() {
-  local address="$1"
-  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
-  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
 }
 
-is_same_family() {
-  local first="$1" second="$2"
-  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
-}
-
-has_address() {
-  local address="$1"
-  local ip_address route
-  for ip_address in $(get_ip_addresses "${address}" || true); do
-    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
-  done
-  return 1
-}
-
-# Prints a URL with another address in it.
-get_url_at() {
-  local url="$1" address="$2"
-  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
-  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
-}
-
-# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
-is_listening() {
-  local endpoint="${1#*://}" seconds="${2:-3}"
-  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
-  # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
-}
-
-# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() (
-  local seconds="$1"
-  local endpoint
-  for endpoint in "${@:2}"; do
-    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
-  done
-  wait
-)
-
-# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
-http_request() {
-  local seconds="$1"
-  with_timeout "$((seconds + 3))" \
-    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
   fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
     fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
-# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
-learn_new_addresses() {
-  local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
-  while read -r host state addresses; do
-    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
-    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
-    known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${entries}"
+probe_swarm_leader() {
+  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
 }
 
-# A host name follows its host by itself.
-are_new_addresses() {
-  local addresses="$1" known="$2"
-  local address
-  for address in ${addresses}; do
-    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
-  done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+require_swarm_leader() {
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die 75 'the Swarm has no leader, or Docker does not answer' \
+      'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
+  fi
 }
 
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+# Prints nothing unless the service is held.
+get_saved_restart_delay() {
+  local service="$1"
+  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
 }
 
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
-}
-
-# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
-parse_options() {
-  local flag
-  while (($# > 0)); do
-    flag="$1"
-    if [[ "${flag}" == '--help' ]]; then
-      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
-      exit 0
-    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
-      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
-    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
-      OPTIONS["${flag}"]='yes'
-      shift
+# Updates a service with the given options, and removes its hold if it has one.
+release_service() {
+  local service="$1"
+  local saved_delay saved_mode limits limit
+  local -a changes=("${@:2}")
+  saved_delay=$(get_saved_restart_delay "${service}")
+  if [[ -n "${saved_delay}" ]]; then
+    changes+=(--mount-rm /plan-recovery --label-rm plan.recovery.env)
+    if [[ "${saved_delay}" == *[0-9]*s ]]; then changes+=(--restart-delay "${saved_delay}"); fi
+    saved_mode=$(get_service_spec "${service}" '.Labels["plan.recovery.mode"]')
+    if [[ -n "${saved_mode}" ]]; then
+      changes+=(--env-add "PGEDGE_ETCD_MODE=${saved_mode}" --label-rm plan.recovery.mode)
     else
-      set_option "${flag}" "${2:-}"
-      shift 2
+      changes+=(--env-rm PGEDGE_ETCD_MODE)
     fi
+    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
+    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
+    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
+  fi
+  run docker_retry service update "${changes[@]}" --detach "${service}"
+}
+
+# Prints those of the hosts that have a service. That of a removed host may have been deleted.
+get_deployed_hosts() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
   done
 }
 
-set_option() {
-  local flag="$1" value="$2"
-  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
-  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
-  case "${placeholder}" in
-    *FILE) # the script changes its working directory
-      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
-      ;;
-    *,*) # a list, which may also be given by repeating the flag
-      pattern='^[A-Za-z0-9._,-]+$'
-      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
-      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
-      ;;
-    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
-    N) pattern='^[1-9][0-9]*$' ;;
-    *) ;;
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Prints the state of the node that a service runs on: ready, down or unknown.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
+  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+  fi
+  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+} 2>/dev/null
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
   esac
-  if [[ ! "${value}" =~ ${pattern} ]]; then
-    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
-  fi
-  OPTIONS["${flag}"]="${value}"
-}
-
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
-print_line() {
-  local text="$1"
-  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
 } 2>/dev/null
 
-log() {
-  local text="$1"
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
-} 2>/dev/null
-
-info() {
-  local text="$1"
-  print_line "${text}"
-  log "${text}"
-}
-
-debug() {
-  local text="$1"
-  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
-  log "${text}"
-}
-
-warn() {
-  local text="$1"
-  info "WARNING: ${text}"
-}
-
-# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
-# tell a reported error from a command that failed silently.
-die() {
-  local status="$1" problem="$2" fix="$3"
-  info "ERROR: ${problem//$'\n'/ }"
-  info "Fix: ${fix}"
-  exit "$((status == 1 ? 70 : status))"
-}
-
-# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
-require_silent_former_addresses() {
-  local host former url listening
-  local -A host_at=()
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
-    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
-    host_at["${url}"]="${host}"
-  done
-  if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
-  if [[ -n "${listening}" ]]; then
-    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
-      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
   fi
 }
 
-# Prints the bundle's inventory with the new addresses, or nothing if no host has moved or the script was copied alone.
-get_corrected_inventory() {
-  local file
-  if ! has_moves; then return 0; fi
-  for file in "${SELF%/*}"/{,../}inventory.json; do
-    if [[ -f "${file}" ]]; then
-      replace_former_addresses . <"${file}"
-      return
-    fi
-  done
+require_service_manager() { require_commands 'docker'; }
+
+# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
+# listed newest first, and one that is waiting for the restart delay has no error yet.
+require_no_service_error() {
+  local service="$1"
+  local error
+  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
+    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+  if [[ -n "${error}" ]]; then
+    die 75 "${service} does not start: ${error}" \
+      "correct the cause (docker service logs ${service} may say more), then run this script again"
+  fi
 }
 
-is_corrected_inventory_pending() {
-  local corrected
-  corrected=$(get_corrected_inventory)
-  [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
+# This includes the mark of a recovery host that was itself lost.
+clear_recovery_mark() {
+  local nodes node
+  nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
+  # Change: docker node update --label-rm plan.recovery <node>
+  for node in ${nodes}; do run docker_retry node update --label-rm plan.recovery "${node}"; done
 }
 
-write_corrected_inventory() {
-  local corrected
-  corrected=$(get_corrected_inventory)
-  run write_file plan-recovery/inventory.json <<<"${corrected}"
-}
-
-report_moves() {
-  local moves corrected task='correct these addresses in your inventory, compile it'
-  if ! has_moves; then return 0; fi
-  moves=$(list_moves | awk '{ print $1 " to " $3 }' | paste -sd ,)
-  corrected=$(get_corrected_inventory)
-  if [[ -n "${corrected}" ]]; then task="compile ${DATA_DIR}/plan-recovery/inventory.json"; fi
-  warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use their former addresses. Once the recovery is \
-finished, ${task}, and set up every server with the new bundle"
+# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
+wait_for_service() {
+  local service="$1" limit="$2" subject="$3"
+  if ! poll_until "${@:2}"; then
+    require_no_service_error "${service}"
+    die_waiting "${limit}" "${subject}"
+  fi
 }
 
 # Markers are entries of RUN_DIR that record how far a recovery has come on this host:
@@ -994,145 +1305,181 @@ require_matching_incident() {
   fi
 }
 
-# Prints the seconds since boot. Unlike the wall clock, they never jump.
-get_uptime() {
-  local seconds
-  read -r seconds _ </proc/uptime
-  printf '%s\n' "${seconds%.*}"
+get_running_task() {
+  local service="$1"
+  docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
 }
 
-# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
-with_timeout() {
-  local seconds="$1"
-  local status=0
-  timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
-  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
-  wait "$!" || status=$?
-  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
-  return "${status}"
-}
-
-# Prints the output of a query. One timeout on a busy host is no reason to stop.
-retry_once() {
-  local output
-  output=$("$@" 2>/dev/null) || output=$("$@") || return
-  printf '%s\n' "${output}"
-}
-
-# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE.
-poll_until() {
-  local limit="$1" subject="$2" expected="$3"
-  local started elapsed next_report=5
-  started=$(get_uptime)
-  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
-    LAST_STATE="${LAST_STATE:-unknown}"
-    elapsed=$(($(get_uptime) - started))
-    if ((elapsed >= limit)); then return 1; fi
-    if ((elapsed >= next_report)); then
-      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
-      next_report=$((elapsed + 20))
-    fi
-    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
-  done
-}
-
-# Like poll_until, but exits when the time is up.
-wait_for() {
-  local limit="$1" subject="$2"
-  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
-}
-
-# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
-wait_for_service() {
-  local service="$1" limit="$2" subject="$3"
-  if ! poll_until "${@:2}"; then
-    require_no_service_error "${service}"
-    die_waiting "${limit}" "${subject}"
-  fi
-}
-
-die_waiting() {
-  local limit="$1" subject="$2"
-  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
-}
-
-# Succeeds until the uptime has reached a deadline.
-is_before() {
-  local deadline="$1"
-  local now
-  now=$(get_uptime)
-  ((now < deadline))
-}
-
-# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
-use_bundled_tools() {
-  local architecture expected found folder
-  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
-  architecture=$(uname -m)
-  architecture="${architecture/#x86_64/amd64}"
-  architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
-
-  for folder in "${SELF%/*}"{,/..,/../..}; do
-    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
-      continue
-    fi
-    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
-      || [[ "${found}" != "${expected}" ]]; then
-      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-    fi
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
-    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
-    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+# Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A held server is
+# restarted under every policy, because Swarm cannot remove a hold in any other way. A server that has joined as a new
+# one has never seen the old cluster, so a rolling restart leaves it out, and also this host if all others are new.
+select_restarts() {
+  local policy="$1"
+  local host saved_delay
+  local -a candidates=("${OTHER_SERVERS[@]}" "${HOST}")
+  RESTARTS=()
+  if [[ "${policy}" == 'all-at-once' ]]; then
+    candidates=("${CLIENTS[@]}" "${candidates[@]}")
+  elif ((${#VOTERS[@]} < 3)); then
+    info 'No server is restarted, because quorum needs every one. Run this script again once there are three voting members'
     return
-  done
-  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
-}
-
-require_executable_tools() {
-  local directory="$1"
-  local unusable
-  unusable=$(find "${directory}" ! -executable)
-  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
-    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
-      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
-}
-
-require_commands() {
-  local name
-  for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  for host in "${candidates[@]}"; do
+    if ! is_registered "${host}"; then continue; fi
+    saved_delay=$(get_saved_restart_delay "${SERVICE_OF["${host}"]}")
+    if [[ -n "${saved_delay}" ]] || has_marker "restarting.${host}"; then
+      RESTARTS+=("${host}")
+    elif ! has_marker started || has_marker "restarted.${host}"; then
+      continue
+    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && has_restarts; }; then
+      RESTARTS+=("${host}")
+    fi
   done
 }
 
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
-require_version() {
-  local minimum="$1" name="$2"
-  local version
-  version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
-    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+has_restarts() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
+
+# Restarts hosts together, once every voter is healthy.
+restart_hosts() {
+  local host
+  local -A old_task_of=()
+  for host in "$@"; do
+    require_ready_node "${host}"
+    old_task_of["${host}"]=$(get_running_task "${SERVICE_OF["${host}"]}")
+  done
+  require_healthy_voters
+  run mkdir -p -- "${RUN_DIR}"
+  for host in "$@"; do
+    set_marker "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
+    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its hold)
+    release_service "${SERVICE_OF["${host}"]}" --force
+  done
+  for host in "$@"; do
+    wait_for_service "${SERVICE_OF["${host}"]}" "${DEADLINE_API}" "${host} to restart" \
+      running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
+    wait_for_healthy_hosts "${host}"
+    run mv -T -- "${RUN_DIR}/restarting.${host}" "${RUN_DIR}/restarted.${host}"
+  done
+}
+
+# If Docker has given up on the Swarm, the container keeps running, but nothing would start it again.
+require_ready_node() {
+  local host="$1"
+  if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" \
+    ready probe_service_node "${SERVICE_OF["${host}"]}"; then
+    die 75 "the Swarm node of ${host} is ${LAST_STATE}" \
+      "on ${host}: systemctl restart docker; then run this script again"
   fi
 }
 
-get_tool_version() {
-  local text
-  text=$("$@" 2>/dev/null) || text=''
-  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+probe_new_task() {
+  local service="$1" old_task="$2"
+  local task
+  task=$(get_running_task "${service}")
+  if [[ -z "${task}" || "${task}" == "${old_task}" ]]; then
+    echo stopping
+  else
+    docker_once inspect "${task}" | jq -ner 'input[0].Status.State | strings' 2>/dev/null || echo unknown
+  fi
 }
 
-# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
-require_base_tools() {
-  require_version 1.6 jq --version
-  require_version 1.1 openssl version
-  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
-    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
+# host's network and works, but the databases on this host are cut off from all others.
+require_overlay_networking() {
+  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unknown' probe_overlay_networking; then
+    die 75 "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  elif [[ "${LAST_STATE}" == 'unknown' ]]; then
+    warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
   fi
+}
+
+probe_overlay_networking() {
+  local sockets
+  if ! sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>/dev/null); then
+    echo unknown
+  elif [[ -n "${sockets}" ]]; then
+    echo up
+  else
+    echo down
+  fi
+}
+
+get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
+
+# Prints NAME NODE_ID for each service of the stack that is pinned to a node.
+get_pins() {
+  local deployed host node
+  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  for host in ${deployed}; do
+    node=$(get_pinned_node "${SERVICE_OF["${host}"]}")
+    if [[ -n "${node}" ]]; then echo "${SERVICE_OF["${host}"]#"${STACK}_"} ${node}"; fi
+  done
+}
+
+# Prints a stack file with each node.id constraint set to the current node of the service above it.
+get_corrected_stack() {
+  local file="$1" pins="$2"
+  PINS="${pins}" awk '
+    BEGIN { count = split(ENVIRON["PINS"], words); for (i = 1; i < count; i += 2) node_of[words[i]] = words[i + 1] }
+    /^ *[^ #\r]/ {
+      indent = match($0, /[^ ]/)
+      if (indent <= service_indent) service = ""
+      key = $1
+      gsub(/["\047\r]/, "", key)
+      if (service == "" && sub(/:$/, "", key) && key in node_of) { service = key; service_indent = indent }
+      if (service != "" && match($0, /node\.id *== */)) {
+        head = substr($0, 1, RSTART + RLENGTH - 1)
+        tail = substr($0, RSTART + RLENGTH)
+        sub(/^[a-z0-9]+/, node_of[service], tail)
+        $0 = head tail
+      }
+    }
+    { print }' "${file}" | replace_former_addresses 'PGEDGE_.*ADDRESS'
+}
+
+# Deploying a stack file that pins replaced nodes would stop those servers, and can lose quorum again. Sets PINS, and
+# CORRECTED_STACK to the text of a corrected copy if one is needed.
+assess_stack_file() {
+  local file
+  file=$(get_stack_file)
+  PINS=$(get_pins)
+  CORRECTED_STACK=''
+  if [[ ! -s "${file}" ]]; then return; fi
+  CORRECTED_STACK=$(get_corrected_stack "${file}" "${PINS}")
+  if [[ "${CORRECTED_STACK}" == "$(<"${file}")" ]]; then CORRECTED_STACK=''; fi
+}
+
+is_corrected_stack_pending() {
+  local file
+  file=$(get_stack_file)
+  [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}.corrected" || "$(<"${file}.corrected")" != "${CORRECTED_STACK}" ]]
+}
+
+write_corrected_stack() {
+  local file
+  file=$(get_stack_file)
+  # Change: write ${STACK_FILE}.corrected
+  run write_file "${file}.corrected" <<<"${CORRECTED_STACK}"
+}
+
+report_stack_file() {
+  local file name node host
+  file=$(get_stack_file)
+  if [[ -n "${CORRECTED_STACK}" ]]; then
+    warn "${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
+    file+='.corrected'
+  fi
+  while read -r name node; do
+    if has_marker pins && ! grep -qsF -- "${node}" "${RUN_DIR}/pins" "${file}"; then
+      warn "before the next docker stack deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
+    fi
+  done <<<"${PINS}"
+  for host in "${HOSTS[@]}"; do
+    if ! is_registered "${host}"; then
+      warn "unless ${host} joins again, delete its service from your stack file: a deploy would let it start with its old data"
+    fi
+  done
 }
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
@@ -1203,134 +1550,6 @@ get_removal_record() {
 die_unreadable() {
   local database="$1"
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
-}
-
-# Prints jq definitions that judge one node's instances. Each finding has a text and one of these kinds:
-#   problem      it is broken
-#   unknown      it could not be verified
-#   excused      it could not be verified, for a reason that the operator knows of
-# A finding with `repair` also means that rows may be missing, even after its cause has been fixed. One that
-# `is_final` is reported at once, because waiting could only hide it.
-get_instance_rules() {
-  # shellcheck disable=SC2016  # jq variables
-  printf '%s\n' '
-    def problem($text): {kind: "problem", $text};
-    def unknown($text): {kind: "unknown", $text};
-    def excused($text): {kind: "excused", $text};
-    def listed($ids): IN(.id; $ids / "\n" | .[]);
-
-    def judge_silence($has_primary):
-      if listed($quarantined) then problem("\(.id) is waiting for its data to be checked: run bash recover.sh on \(.host_id)")
-      elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
-      elif listed($failed) then excused("\(.id) had failed before the recovery")
-      elif listed($lost) and $has_primary then
-        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --writes-paused")
-      elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
-      elif .status | IN("available", "backing_up") then
-        unknown("could not query \(.id) from \($host): plan-recovery/log says why")
-      else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
-
-    def judge_replica($primary):
-      if .is_contained == false then
-        problem("\(.id) has commits that its primary \($primary.id) lacks: see Databases in the manual")
-        + {is_final: true, repair: "\(.id) had commits that its primary \($primary.id) lacked"}
-      elif IN(.id; $primary.state.replicas[]) | not then
-        problem("\(.id) does not stream from \($primary.id): check Patroni on \(.host_id)")
-      elif .has_caught_up == false then problem("\(.id) lacks the latest commits of \($primary.id): it may be catching up")
-      elif .is_contained and .has_caught_up then empty
-      else unknown("could not compare the commits of \(.id) and \($primary.id)") end;
-
-    def judge_archiving:
-      if .state.is_archiving | not then problem("\(.id) has backups, but its archive_command does not run pgBackRest")
-      elif .archived == false then problem("\(.id) cannot archive its WAL: check its Postgres log and its repository")
-      elif .archived then empty
-      else unknown("could not tell whether \(.id) archives its WAL") end;'
-}
-
-# Prints jq definitions that judge the replication between primaries.
-get_replication_rules() {
-  # shellcheck disable=SC2016  # jq variables
-  printf '%s\n' '
-    def judge_subscription($provider; $had_failed):
-      $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
-      | "replication from \($from) to \($to)" as $subject
-      | if all(., $provider; .state.has_spock) | not then problem("\($subject) is missing, because Spock is not installed")
-        elif .spock and $subscription == null then
-          if $had_failed then excused("\($subject) is missing") else problem("\($subject) is missing: update the database") end
-        elif .spock and .received and $provider.spock and $provider.sync_event | not then unknown("could not test \($subject)")
-        elif IN($subscription.slot; $provider.spock.slots[]) | not then
-          problem("\($subject) is down, because \($from) has no slot \($subscription.slot): see Databases in the manual")
-          + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
-        elif .spock.progress[$from].lsn > $provider.sync_event then
-          problem("\($to) is ahead of the WAL of \($from), and skips its changes: see Databases in the manual")
-          + {is_final: true, repair: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"}
-        elif .received[$from].lsn < $provider.first_sync_event then
-          problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
-        else {kind: "proven"} end;
-
-    # A table that is replicated anywhere must be in the same sets everywhere.
-    def judge_tables:
-      map(select(.spock)) | ([.[].spock.tables[]] | unique) as $all
-      | .[] | .node_name as $node | ($all - .spock.tables) | select(. != [])
-      | (.[:3] | map("\(.name) (\(.set))") | join(", ")) + (if length > 3 then " and \(length - 3) more" else "" end)
-      | problem("\($node) does not replicate \(.) as other nodes do: see spock.tables, and spock.repset_add_table")
-        + {repair: "other nodes may be missing rows of \($node), which did not replicate \(.)"};'
-}
-
-# Reads a database and then its evidence, and prints its row of the table. Each argument lists ids, one per line.
-assess_database() {
-  local failed_before="$1" stopped="$2" lost="$3" quarantined="$4" held="$5"
-  local rules
-  rules=$(get_instance_rules && get_replication_rules)
-  # shellcheck disable=SC2016  # jq variables
-  jq -nc --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" \
-    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${rules}"'
-    def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
-    def texts($kind): map(select(.kind == $kind).text);
-
-    input | . as $database | input as $evidence
-    | [.instances[]? | {id, host_id, node_name, error, status: .state} + $evidence[.id]] as $instances
-    | ($instances | map(select(.state.is_primary))) as $primaries
-    | (.state == "failed" and listed($failed)) as $had_failed
-    | [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)
-      | judge_subscription($provider; $had_failed)] as $subscriptions
-    | [$instances[] | select(.state and (.state.is_primary | not)) | .node_name as $node
-      | first($primaries[] | select(.node_name == $node)) as $primary | [judge_replica($primary)]] as $replicas
-
-    | def judge_node:
-        .name as $node | ($instances | map(select(.node_name == $node))) as $members
-        | ($primaries | map(select(.node_name == $node))) as $own
-        | if {id: "\($database.id):\($node)"} | listed($held) then
-            problem("\($node) is held without a primary: run bash recover.sh, which says what it is waiting for")
-          elif $members == [] and $had_failed then empty
-          elif ($own | length) > 1 or ($own == [] and all($members[]; .state)) then
-            problem("\($node) has \($own | length) primaries: check patronictl list on its hosts")
-          elif $own == [] and any($members[]; .state) then unknown("no instance of \($node) that answers is a primary")
-          elif .backup_config // $database.spec.backup_config then $own[] | judge_archiving
-          else empty end;
-      # Since Control Plane 0.11, a stopped instance makes its database degraded.
-      def judge_status:
-        if $had_failed then excused("the database had failed before the recovery")
-        elif .state == "available" or (.state == "degraded" and any($instances[]; .state | not)) then
-          .service_instances[]? | select(.state != "running")
-          | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
-        else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
-
-    [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
-      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries | judge_tables)] as $findings
-    | (.spec.nodes | length) as $nodes
-    | {
-      id,
-      primaries: ($primaries | length | ratio($nodes)),
-      replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
-      replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
-      down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
-      problems: ($findings | texts("problem")),
-      unknowns: ($findings | texts("unknown")),
-      excuses: ($findings | texts("excused")),
-      is_final: any($findings[]; .is_final),
-      new_repairs: [$findings[].repair | values]
-    }'
 }
 
 # Prints the databases that are deployed but unknown to the Control Plane.
@@ -1445,12 +1664,13 @@ probe_commits() {
     FROM jsonb_each_text('${commits}')"
 }
 
-# Prints SQL that returns what a node has received from each provider, as {PROVIDER: {...}}:
+# What a node has received from each provider, as {PROVIDER: {...}}:
 #   lsn            the position in the provider's WAL. Spock 6 has renamed its column
 #   committed_at   the last commit according to spock.progress, which can miss the final second
 #   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
-get_progress_query() {
-  echo "WITH applied AS (
+sql_progress() {
+  fill_sql "$@" <<'SQL'
+    WITH applied AS (
       SELECT c.roident, max(c.timestamp) AS at
       FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
         generate_series(greatest(next - 100000, 3), next) AS id,
@@ -1464,362 +1684,18 @@ get_progress_query() {
     JOIN spock.node n ON n.node_id = s.sub_origin
     LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
     LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
-    LEFT JOIN applied a ON a.roident = n.node_id"
+    LEFT JOIN applied a ON a.roident = n.node_id
+SQL
 }
 
-# Prints the evidence about a database, given the API's description of it, as {ID: {SUBJECT: ANSWER}}:
-#   state          see get_state_query
-#   spock          of a primary: see get_spock_query
-#   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
-#   received       of a primary: how far it has got in the WAL of each other node since
-#   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
-#   has_caught_up  of a replica: whether it has the primary's commits
-#   is_contained   of a replica: whether the primary has its latest commits
-collect_evidence() {
-  local database_file="$1"
-  local database name instances primaries sql database_resources
-  database=$(jq -r .id "${database_file}")
-  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
-  database_resources=$(get_database_resources "${database}") || return
-  mkdir -p -- "${SCRATCH}/evidence-${database}"
-  : >>"${SCRATCH}/evidence-${database}/none"
-  name=$(jq -r .spec.database_name "${database_file}")
-  instances=$(jq -r '.instances[]?.id' "${database_file}")
-  sql=$(get_state_query)
-  ask_instances "${database}" "${instances}" state "${name}" "${sql}"
-  primaries=$(get_evidence "${database}" | jq -r 'to_entries[] | select(.value.state.is_primary).key')
-  if jq -e '.spec.nodes | length > 1' "${database_file}" >/dev/null; then
-    collect_replication_evidence "${database}" "${name}" "${primaries}"
-  fi
-  collect_replica_evidence "${database_file}"
-  collect_archive_evidence "${database_file}"
-  get_evidence "${database}"
-}
-
-# Asks all of the instances at once, and adds their answers to the evidence.
-ask_instances() (
-  local database="$1" instances="$2" subject="$3" database_name="$4" sql="$5"
-  local instance
-  for instance in ${instances}; do
-    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
-      | add_evidence "${database}" "${instance}" "${subject}" &
-  done
-  wait
-)
-
-add_evidence() {
-  local database="$1" instance="$2" subject="$3"
-  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' \
-    >>"${SCRATCH}/evidence-${database}/${instance}"
-}
-
-# A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
-# because on a busy database the others never reach the newest.
-get_evidence() {
-  local database="$1"
-  jq -sc 'reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
-    | .[$key].first_sync_event //= $value.sync_event
-    | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' \
-    "${SCRATCH}/evidence-${database}"/*
-}
-
-# Prints SQL that returns a node's replicated tables with their sets, its subscriptions with the slot that each needs on
-# its provider, its own usable slots, and its progress.
-get_spock_query() {
-  local progress
-  progress=$(get_progress_query)
-  echo "SELECT jsonb_build_object(
-    'tables', ARRAY(SELECT jsonb_build_object('name', format('%I.%I', nspname, relname), 'set', set_name)
-      FROM spock.tables WHERE set_name IS NOT NULL),
-    'subscriptions', (SELECT jsonb_object_agg(node_name, jsonb_build_object('slot', sub_slot_name))
-      FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
-    'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
-    'progress', (${progress}))"
-}
-
-# Each node sends a sync event, which writes no user data, and every other node must get past it. Their positions are
-# read first, because one that is ahead of its provider would pass without receiving anything.
-collect_replication_evidence() {
-  local database="$1" name="$2" primaries="$3"
-  local sql
-  sql=$(get_spock_query)
-  ask_instances "${database}" "${primaries}" spock "${name}" "${sql}"
-  ask_instances "${database}" "${primaries}" sync_event "${name}" "SELECT spock.sync_event() - '0/0'"
-  sql=$(get_progress_query)
-  ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
-}
-
-# A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
-collect_replica_evidence() {
-  local database_file="$1"
-  local database pairs primary replica primary_commits replica_commits
-  database=$(jq -r .id "${database_file}")
-  pairs=$(get_evidence "${database}" | jq -r --slurpfile database "${database_file}" '. as $evidence
-    | $database[0].instances // [] | map(. + $evidence[.id] | select(.state | objects)) | group_by(.node_name)[]
-    | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
-    | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"')
-  if [[ -z "${pairs}" ]]; then return 0; fi
-  while read -r primary replica primary_commits replica_commits; do
-    probe_commits "${database}" "${replica}" "${primary_commits}" \
-      | add_evidence "${database}" "${replica}" has_caught_up
-    probe_commits "${database}" "${primary}" "${replica_commits}" \
-      | add_evidence "${database}" "${replica}" is_contained
-  done <<<"${pairs}"
-}
-
-# The archiver's counters say nothing on an idle database, so each primary closes a WAL segment and waits for it.
-collect_archive_evidence() (
-  local database_file="$1"
-  local database primaries instance
-  database=$(jq -r .id "${database_file}")
-  primaries=$(get_evidence "${database}" \
-    | jq -r 'to_entries[] | select(.value.state | .is_primary and .is_archiving).key')
-  for instance in ${primaries}; do
-    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived &
-  done
-  wait
-)
-
-# Prints true, false or null.
-prove_archiving() {
-  local database="$1" instance="$2"
-  local segment
-  segment=$(ask_instance "${database}" "${instance}" postgres 'SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))')
-  if [[ "${segment}" == 'null' ]]; then
-    echo null
-    return
-  fi
-  poll_until "${DEADLINE_ETCD}" "${instance} to archive its WAL" 'true' ask_instance "${database}" "${instance}" postgres \
-    "SELECT to_jsonb(NOT EXISTS (SELECT FROM pg_ls_archive_statusdir()
-      WHERE name LIKE '%.ready' AND name <= '${segment//\"/}.ready'))" || true
-  echo "${LAST_STATE}"
-}
-
-# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
-get_quarantined_instances() {
-  local records
-  records=$(get_keys_below plan-recovery/quarantine/) || return
-  if [[ "${records}" == '{}' ]]; then return 0; fi
-  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
-    | select($record and $record.created_at == .created_at) | . + $record'
-}
-
-# Prints what host removals have left to do for a database, one item per line.
-list_missing_redundancy() {
-  local database="$1" database_file="$2" voters="$3"
-  local retired
-  retired=$(etcdctl_timed get --prefix --keys-only plan-recovery/retired/) || return
-  get_removal_record "${database}" "${database_file}" \
-    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg retired "${retired}" '
-      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
-      | (($removed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
-          | "\(.) was removed: once it has joined again, run bash recover.sh here"),
-        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
-          | "Patroni does not know etcd member \(.): run bash recover.sh here"),
-        (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
-          | "\(.) has no backup yet: run bash recover.sh here")'
-}
-
-# Verification repeats the note until the operator deletes its file.
-add_repair_note() {
-  local database="$1" note="$2"
-  run mkdir -p -- plan-recovery/repairs
-  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
-}
-
-# Prints the repair notes of a database: those in its file, and the new ones in its row.
-list_repairs() {
-  local row="$1"
-  local file
-  file="${DATA_DIR}/plan-recovery/repairs/$(jq -r .id <<<"${row}")"
-  {
-    if [[ -e "${file}" ]]; then cat -- "${file}"; fi
-    jq -r '.new_repairs[]?' <<<"${row}"
-  } | sort -u | awk -v file="${file}" '{ print }
-    END { if (NR) print "copy the missing rows, between nodes with pgEdge ACE (table-diff, then table-repair), then delete " file }'
-}
-
-# Prints the rows of the final table.
-build_database_report() {
-  local rows row database voters remote_notes follow_ups repairs unknown advice
-  rows=$(prove_databases)
-  if [[ -n "${rows}" ]]; then
-    voters=$(get_voters)
-    remote_notes=$(get_keys_below plan-recovery/repairs/)
-    while read -r row; do
-      database=$(jq -r .id <<<"${row}")
-      follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
-        || die_etcd_unreadable
-      row=$(jq -c --argjson notes "${remote_notes}" \
-        '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
-      repairs=$(list_repairs "${row}")
-      jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
-        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
-    done <<<"${rows}"
-  fi
-  has_marker from-backup || return 0
-  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
-  for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
-    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
-  done
-}
-
-# Formats the rows on standard input, with one line for each thing that is left to do.
-format_database_table() {
-  jq -sr '
-    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-      (.[] | (.problems + .unknowns + .notes) as $items
-        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
-          elif .needs_repair then "REPAIR" else "ok" end,
-          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
-          ($items[1:][] | ["", "", "", "", "", .]))]
-    | (transpose | map(map(length) | max + 2)) as $widths
-    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
-}
-
-# Prints the final table, and sets DATABASE_ROWS.
-report_databases() {
-  local table line down database
-  DATABASE_ROWS=$(build_database_report)
-  if [[ -z "${DATABASE_ROWS}" ]]; then
-    info 'The cluster has no databases'
-    return 0
-  fi
-  if has_marker from-backup; then
-    down=$(jq -r 'select(.down).id' <<<"${DATABASE_ROWS}")
-    for database in ${down}; do print_deletion_commands "${database}"; done
-    DATABASE_ROWS=$(jq -c 'if .down then
-      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
-      else . end' <<<"${DATABASE_ROWS}")
-  fi
-  table=$(format_database_table <<<"${DATABASE_ROWS}")
-  while IFS= read -r line; do info "${line}"; done <<<"${table}"
-}
-
-# A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.
-# Prints a database and a note for each such finding, unless it has been noted.
-list_new_repair_notes() {
-  local notes database note
-  notes=$(jq -r '"\(.id) \(.new_repairs[]?)"' <<<"${DATABASE_ROWS}")
-  if [[ -z "${notes}" ]]; then return 0; fi
-  while read -r database note; do
-    if ! grep -qsxF -- "${note}" "plan-recovery/repairs/${database}"; then echo "${database} ${note}"; fi
-  done <<<"${notes}"
-}
-
-save_repair_notes() {
-  local notes database note keys key
-  notes=$(list_new_repair_notes)
-  if [[ -z "${notes}" ]]; then return 0; fi
-  while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
-  # Notes from other hosts have now moved to the file, which the operator can delete.
-  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --arg saved "${notes}" \
-    'to_entries[] | select(.value | inside($saved)).key')
-  # Change: etcdctl del plan-recovery/repairs/<instance>
-  for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
-}
-
-require_healthy_databases() {
-  local broken unverified unfinished
-  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
-  if [[ -n "${broken}" ]]; then
-    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
-      'follow the table above, then run this script again'
-  fi
-  unverified=$(jq -sr 'map(select(any(.unknowns[]?; .)).id) | join(",")' <<<"${DATABASE_ROWS}")
-  if [[ -n "${unverified}" ]]; then
-    die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
-      "run this script again. If they cannot be queried from ${HOST}, check them yourself and add --skip-verification ${unverified}"
-  fi
-  unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
-  if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
-}
-
-verify_databases() {
-  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has verified them in its preflight checks
-  # Rarely: rows may be missing
-  save_repair_notes
-  require_healthy_databases
-}
-
-wait_for_job_slot() {
-  while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
-}
-
-# Prints the current row of a database. Fails if the API or etcd could not be read.
-get_database_row() {
-  local database="$1"
-  local file="${SCRATCH}/sampled-${database}.json" evidence stopped='' lost='' quarantined='' held='' failed_before=''
-  if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
-  get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
-  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
-    jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
-    return
-  elif ! can_query_database "${file}"; then
-    jq -c --arg host "${HOST}" '{id, problems: [], is_final: true,
-      unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
-    return
-  fi
-  evidence=$(collect_evidence "${file}") || return
-  if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
-    held=$(get_keys_below plan-recovery/holds/ | jq -r 'keys[]') || return
-  fi
-  if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
-    stopped=$(list_stopped_instances "${database}") || return
-    lost=$(list_lost_instances "${database}") || return
-    quarantined=$(get_quarantined_instances | jq -r .id) || return
-  fi
-  cat -- "${file}" - <<<"${evidence}" \
-    | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
-}
-
-# Writes the current row of each database to a file, several at a time. The file is empty if the row could not be read.
-sample_databases() (
-  local ids="$1"
-  local database row
-  for database in ${ids}; do
-    wait_for_job_slot
-    {
-      row=$(get_database_row "${database}" 2>/dev/null) || row=''
-      echo "${row}" >"${SCRATCH}/row-${database}"
-    } &
-  done
-  wait
-)
-
-# Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
-# may still be starting or catching up.
-prove_databases() {
-  local deadline databases database row pending reported=''
-  deadline=$(($(get_uptime) + DEADLINE_FRESH))
-  poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
-  databases="${LAST_STATE}"
-  while [[ -n "${databases}" ]]; do
-    pending=''
-    sample_databases "${databases}"
-    for database in ${databases}; do
-      row=$(<"${SCRATCH}/row-${database}")
-      if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
-        echo "${row}"
-      elif is_before "${deadline}"; then
-        pending+="${pending:+ }${database}"
-      elif [[ -n "${row}" ]]; then
-        echo "${row}"
-      else
-        die_unreadable_databases
-      fi
-    done
-    databases="${pending}"
-    if [[ -z "${pending}" ]]; then break; fi
-    if [[ "${pending}" != "${reported}" ]]; then info "Waiting for the instances and subscriptions of ${pending// /, }"; fi
-    reported="${pending}"
-    sleep 5
-  done | jq -sc 'sort_by(.id)[]'
-}
-
-die_unreadable_databases() {
-  die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
+report_moves() {
+  local moves corrected task='correct these addresses in your inventory, compile it'
+  if ! has_moves; then return 0; fi
+  moves=$(list_moves | awk '{ print $1 " to " $3 }' | paste -sd ,)
+  corrected=$(get_corrected_inventory)
+  if [[ -n "${corrected}" ]]; then task="compile ${DATA_DIR}/plan-recovery/inventory.json"; fi
+  warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use their former addresses. Once the recovery is \
+finished, ${task}, and set up every server with the new bundle"
 }
 
 # Prints the services of all databases as a JSON array, or nothing if there are none.
@@ -1991,349 +1867,487 @@ create_swarm_object() {
   esac
 }
 
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + DEADLINE_SWARM))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
+get_quarantined_instances() {
+  local records
+  records=$(get_keys_below plan-recovery/quarantine/) || return
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+    | select($record and $record.created_at == .created_at) | . + $record'
+}
+
+# Prints what host removals have left to do for a database, one item per line.
+list_missing_redundancy() {
+  local database="$1" database_file="$2" voters="$3"
+  local retired
+  retired=$(etcdctl_timed get --prefix --keys-only plan-recovery/retired/) || return
+  get_removal_record "${database}" "${database_file}" \
+    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg retired "${retired}" '
+      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
+      | (($removed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
+          | "\(.) was removed: once it has joined again, run bash recover.sh here"),
+        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
+          | "Patroni does not know etcd member \(.): run bash recover.sh here"),
+        (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
+          | "\(.) has no backup yet: run bash recover.sh here")'
+}
+
+# Verification repeats the note until the operator deletes its file.
+add_repair_note() {
+  local database="$1" note="$2"
+  run mkdir -p -- plan-recovery/repairs
+  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
+}
+
+wait_for_job_slot() {
+  while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
+}
+
+# Prints jq definitions that judge one node's instances. Each finding has a text and one of these kinds:
+#   problem      it is broken
+#   unknown      it could not be verified
+#   excused      it could not be verified, for a reason that the operator knows of
+# A finding with `repair` also means that rows may be missing, even after its cause has been fixed. One that
+# `is_final` is reported at once, because waiting could only hide it.
+get_instance_rules() {
+  # shellcheck disable=SC2016  # jq variables
+  printf '%s\n' '
+    def problem($text): {kind: "problem", $text};
+    def unknown($text): {kind: "unknown", $text};
+    def excused($text): {kind: "excused", $text};
+    def listed($ids): IN(.id; $ids / "\n" | .[]);
+
+    def judge_silence($has_primary):
+      if listed($quarantined) then problem("\(.id) is waiting for its data to be checked: run bash recover.sh on \(.host_id)")
+      elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
+      elif listed($failed) then excused("\(.id) had failed before the recovery")
+      elif listed($lost) and $has_primary then
+        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --writes-paused")
+      elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
+      elif .status | IN("available", "backing_up") then
+        unknown("could not query \(.id) from \($host): plan-recovery/log says why")
+      else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
+
+    def judge_replica($primary):
+      if .is_contained == false then
+        problem("\(.id) has commits that its primary \($primary.id) lacks: see Databases in the manual")
+        + {is_final: true, repair: "\(.id) had commits that its primary \($primary.id) lacked"}
+      elif IN(.id; $primary.state.replicas[]) | not then
+        problem("\(.id) does not stream from \($primary.id): check Patroni on \(.host_id)")
+      elif .has_caught_up == false then problem("\(.id) lacks the latest commits of \($primary.id): it may be catching up")
+      elif .is_contained and .has_caught_up then empty
+      else unknown("could not compare the commits of \(.id) and \($primary.id)") end;
+
+    def judge_archiving:
+      if .state.is_archiving | not then problem("\(.id) has backups, but its archive_command does not run pgBackRest")
+      elif .archived == false then problem("\(.id) cannot archive its WAL: check its Postgres log and its repository")
+      elif .archived then empty
+      else unknown("could not tell whether \(.id) archives its WAL") end;'
+}
+
+# Prints jq definitions that judge the replication between primaries.
+get_replication_rules() {
+  # shellcheck disable=SC2016  # jq variables
+  printf '%s\n' '
+    def judge_subscription($provider; $had_failed):
+      $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
+      | "replication from \($from) to \($to)" as $subject
+      | if all(., $provider; .state.has_spock) | not then problem("\($subject) is missing, because Spock is not installed")
+        elif .spock and $subscription == null then
+          if $had_failed then excused("\($subject) is missing") else problem("\($subject) is missing: update the database") end
+        elif .spock and .received and $provider.spock and $provider.sync_event | not then unknown("could not test \($subject)")
+        elif IN($subscription.slot; $provider.spock.slots[]) | not then
+          problem("\($subject) is down, because \($from) has no slot \($subscription.slot): see Databases in the manual")
+          + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
+        elif .spock.progress[$from].lsn > $provider.sync_event then
+          problem("\($to) is ahead of the WAL of \($from), and skips its changes: see Databases in the manual")
+          + {is_final: true, repair: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"}
+        elif .received[$from].lsn < $provider.first_sync_event then
+          problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
+        else {kind: "proven"} end;
+
+    # A table that is replicated anywhere must be in the same sets everywhere.
+    def judge_tables:
+      map(select(.spock)) | ([.[].spock.tables[]] | unique) as $all
+      | .[] | .node_name as $node | ($all - .spock.tables) | select(. != [])
+      | (.[:3] | map("\(.name) (\(.set))") | join(", ")) + (if length > 3 then " and \(length - 3) more" else "" end)
+      | problem("\($node) does not replicate \(.) as other nodes do: see spock.tables, and spock.repset_add_table")
+        + {repair: "other nodes may be missing rows of \($node), which did not replicate \(.)"};'
+}
+
+# Reads a database and then its evidence, and prints its row of the table. Each argument lists ids, one per line.
+assess_database() {
+  local failed_before="$1" stopped="$2" lost="$3" quarantined="$4" held="$5"
+  local rules
+  rules=$(get_instance_rules && get_replication_rules)
+  # shellcheck disable=SC2016  # jq variables
+  jq -nc --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" \
+    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${rules}"'
+    def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
+    def texts($kind): map(select(.kind == $kind).text);
+
+    input | . as $database | input as $evidence
+    | [.instances[]? | {id, host_id, node_name, error, status: .state} + $evidence[.id]] as $instances
+    | ($instances | map(select(.state.is_primary))) as $primaries
+    | (.state == "failed" and listed($failed)) as $had_failed
+    | [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)
+      | judge_subscription($provider; $had_failed)] as $subscriptions
+    | [$instances[] | select(.state and (.state.is_primary | not)) | .node_name as $node
+      | first($primaries[] | select(.node_name == $node)) as $primary | [judge_replica($primary)]] as $replicas
+
+    | def judge_node:
+        .name as $node | ($instances | map(select(.node_name == $node))) as $members
+        | ($primaries | map(select(.node_name == $node))) as $own
+        | if {id: "\($database.id):\($node)"} | listed($held) then
+            problem("\($node) is held without a primary: run bash recover.sh, which says what it is waiting for")
+          elif $members == [] and $had_failed then empty
+          elif ($own | length) > 1 or ($own == [] and all($members[]; .state)) then
+            problem("\($node) has \($own | length) primaries: check patronictl list on its hosts")
+          elif $own == [] and any($members[]; .state) then unknown("no instance of \($node) that answers is a primary")
+          elif .backup_config // $database.spec.backup_config then $own[] | judge_archiving
+          else empty end;
+      # Since Control Plane 0.11, a stopped instance makes its database degraded.
+      def judge_status:
+        if $had_failed then excused("the database had failed before the recovery")
+        elif .state == "available" or (.state == "degraded" and any($instances[]; .state | not)) then
+          .service_instances[]? | select(.state != "running")
+          | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
+        else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
+
+    [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
+      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries | judge_tables)] as $findings
+    | (.spec.nodes | length) as $nodes
+    | {
+      id,
+      primaries: ($primaries | length | ratio($nodes)),
+      replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
+      replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
+      down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
+      problems: ($findings | texts("problem")),
+      unknowns: ($findings | texts("unknown")),
+      excuses: ($findings | texts("excused")),
+      is_final: any($findings[]; .is_final),
+      new_repairs: [$findings[].repair | values]
+    }'
+}
+
+# Prints the evidence about a database, given the API's description of it, as {ID: {SUBJECT: ANSWER}}:
+#   state          see get_state_query
+#   spock          of a primary: see get_spock_query
+#   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
+#   received       of a primary: how far it has got in the WAL of each other node since
+#   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
+#   has_caught_up  of a replica: whether it has the primary's commits
+#   is_contained   of a replica: whether the primary has its latest commits
+collect_evidence() {
+  local database_file="$1"
+  local database name instances primaries sql database_resources
+  database=$(jq -r .id "${database_file}")
+  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
+  database_resources=$(get_database_resources "${database}") || return
+  mkdir -p -- "${SCRATCH}/evidence-${database}"
+  : >>"${SCRATCH}/evidence-${database}/none"
+  name=$(jq -r .spec.database_name "${database_file}")
+  instances=$(jq -r '.instances[]?.id' "${database_file}")
+  sql=$(get_state_query)
+  ask_instances "${database}" "${instances}" state "${name}" "${sql}"
+  primaries=$(get_evidence "${database}" | jq -r 'to_entries[] | select(.value.state.is_primary).key')
+  if jq -e '.spec.nodes | length > 1' "${database_file}" >/dev/null; then
+    collect_replication_evidence "${database}" "${name}" "${primaries}"
+  fi
+  collect_replica_evidence "${database_file}"
+  collect_archive_evidence "${database_file}"
+  get_evidence "${database}"
+}
+
+# Asks all of the instances at once, and adds their answers to the evidence.
+ask_instances() (
+  local database="$1" instances="$2" subject="$3" database_name="$4" sql="$5"
+  local instance
+  for instance in ${instances}; do
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+      | add_evidence "${database}" "${instance}" "${subject}" &
   done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+  wait
+)
+
+add_evidence() {
+  local database="$1" instance="$2" subject="$3"
+  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' \
+    >>"${SCRATCH}/evidence-${database}/${instance}"
 }
 
-# For probes. Docker itself takes 20 s to give up on finding a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-get_service_names() { docker_retry service ls --format '{{.Name}}'; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+# A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
+# because on a busy database the others never reach the newest.
+get_evidence() {
+  local database="$1"
+  jq -sc 'reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
+    | .[$key].first_sync_event //= $value.sync_event
+    | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' \
+    "${SCRATCH}/evidence-${database}"/*
 }
 
-probe_swarm_leader() {
-  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+# Prints SQL that returns a node's replicated tables with their sets, its subscriptions with the slot that each needs on
+# its provider, its own usable slots, and its progress.
+get_spock_query() {
+  local progress
+  progress=$(sql_progress)
+  echo "SELECT jsonb_build_object(
+    'tables', ARRAY(SELECT jsonb_build_object('name', format('%I.%I', nspname, relname), 'set', set_name)
+      FROM spock.tables WHERE set_name IS NOT NULL),
+    'subscriptions', (SELECT jsonb_object_agg(node_name, jsonb_build_object('slot', sub_slot_name))
+      FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
+    'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+    'progress', (${progress}))"
 }
 
-require_swarm_leader() {
-  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die 75 'the Swarm has no leader, or Docker does not answer' \
-      'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
-  fi
+# Each node sends a sync event, which writes no user data, and every other node must get past it. Their positions are
+# read first, because one that is ahead of its provider would pass without receiving anything.
+collect_replication_evidence() {
+  local database="$1" name="$2" primaries="$3"
+  local sql
+  sql=$(get_spock_query)
+  ask_instances "${database}" "${primaries}" spock "${name}" "${sql}"
+  ask_instances "${database}" "${primaries}" sync_event "${name}" "SELECT spock.sync_event() - '0/0'"
+  sql=$(sql_progress)
+  ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
 }
 
-# Prints nothing unless the service is held.
-get_saved_restart_delay() {
-  local service="$1"
-  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
+# A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
+collect_replica_evidence() {
+  local database_file="$1"
+  local database pairs primary replica primary_commits replica_commits
+  database=$(jq -r .id "${database_file}")
+  pairs=$(get_evidence "${database}" | jq -r --slurpfile database "${database_file}" '. as $evidence
+    | $database[0].instances // [] | map(. + $evidence[.id] | select(.state | objects)) | group_by(.node_name)[]
+    | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
+    | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"')
+  if [[ -z "${pairs}" ]]; then return 0; fi
+  while read -r primary replica primary_commits replica_commits; do
+    probe_commits "${database}" "${replica}" "${primary_commits}" \
+      | add_evidence "${database}" "${replica}" has_caught_up
+    probe_commits "${database}" "${primary}" "${replica_commits}" \
+      | add_evidence "${database}" "${replica}" is_contained
+  done <<<"${pairs}"
 }
 
-# Updates a service with the given options, and removes its hold if it has one.
-release_service() {
-  local service="$1"
-  local saved_delay saved_mode limits limit
-  local -a changes=("${@:2}")
-  saved_delay=$(get_saved_restart_delay "${service}")
-  if [[ -n "${saved_delay}" ]]; then
-    changes+=(--mount-rm /plan-recovery --label-rm plan.recovery.env)
-    if [[ "${saved_delay}" == *[0-9]*s ]]; then changes+=(--restart-delay "${saved_delay}"); fi
-    saved_mode=$(get_service_spec "${service}" '.Labels["plan.recovery.mode"]')
-    if [[ -n "${saved_mode}" ]]; then
-      changes+=(--env-add "PGEDGE_ETCD_MODE=${saved_mode}" --label-rm plan.recovery.mode)
-    else
-      changes+=(--env-rm PGEDGE_ETCD_MODE)
-    fi
-    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
-    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
-    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
-  fi
-  run docker_retry service update "${changes[@]}" --detach "${service}"
-}
-
-# Prints those of the hosts that have a service. That of a removed host may have been deleted.
-get_deployed_hosts() {
-  local existing host
-  existing=$(get_service_names)
-  for host in "$@"; do
-    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+# The archiver's counters say nothing on an idle database, so each primary closes a WAL segment and waits for it.
+collect_archive_evidence() (
+  local database_file="$1"
+  local database primaries instance
+  database=$(jq -r .id "${database_file}")
+  primaries=$(get_evidence "${database}" \
+    | jq -r 'to_entries[] | select(.value.state | .is_primary and .is_archiving).key')
+  for instance in ${primaries}; do
+    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived &
   done
-}
+  wait
+)
 
-# Prints the node ID in a service's constraints, or nothing.
-get_pinned_node() {
-  local service="$1"
-  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
-}
-
-# Prints the state of the node that a service runs on: ready, down or unknown.
-probe_service_node() {
-  local service="$1"
-  local node task
-  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
-  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
-  fi
-  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
-} 2>/dev/null
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) echo unknown ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  fi
-}
-
-get_running_task() {
-  local service="$1"
-  docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
-}
-
-# Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A held server is
-# restarted under every policy, because Swarm cannot remove a hold in any other way. A server that has joined as a new
-# one has never seen the old cluster, so a rolling restart leaves it out, and also this host if all others are new.
-select_restarts() {
-  local policy="$1"
-  local host saved_delay
-  local -a candidates=("${OTHER_SERVERS[@]}" "${HOST}")
-  RESTARTS=()
-  if [[ "${policy}" == 'all-at-once' ]]; then
-    candidates=("${CLIENTS[@]}" "${candidates[@]}")
-  elif ((${#VOTERS[@]} < 3)); then
-    info 'No server is restarted, because quorum needs every one. Run this script again once there are three voting members'
+# Prints true, false or null.
+prove_archiving() {
+  local database="$1" instance="$2"
+  local segment
+  segment=$(ask_instance "${database}" "${instance}" postgres 'SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))')
+  if [[ "${segment}" == 'null' ]]; then
+    echo null
     return
   fi
-  for host in "${candidates[@]}"; do
-    if ! is_registered "${host}"; then continue; fi
-    saved_delay=$(get_saved_restart_delay "${SERVICE_OF["${host}"]}")
-    if [[ -n "${saved_delay}" ]] || has_marker "restarting.${host}"; then
-      RESTARTS+=("${host}")
-    elif ! has_marker started || has_marker "restarted.${host}"; then
-      continue
-    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && has_restarts; }; then
-      RESTARTS+=("${host}")
-    fi
-  done
+  poll_until "${DEADLINE_ETCD}" "${instance} to archive its WAL" 'true' ask_instance "${database}" "${instance}" postgres \
+    "SELECT to_jsonb(NOT EXISTS (SELECT FROM pg_ls_archive_statusdir()
+      WHERE name LIKE '%.ready' AND name <= '${segment//\"/}.ready'))" || true
+  echo "${LAST_STATE}"
 }
 
-has_restarts() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
-
-# Restarts hosts together, once every voter is healthy.
-restart_hosts() {
-  local host
-  local -A old_task_of=()
-  for host in "$@"; do
-    require_ready_node "${host}"
-    old_task_of["${host}"]=$(get_running_task "${SERVICE_OF["${host}"]}")
-  done
-  require_healthy_voters
-  run mkdir -p -- "${RUN_DIR}"
-  for host in "$@"; do
-    set_marker "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
-    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its hold)
-    release_service "${SERVICE_OF["${host}"]}" --force
-  done
-  for host in "$@"; do
-    wait_for_service "${SERVICE_OF["${host}"]}" "${DEADLINE_API}" "${host} to restart" \
-      running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
-    wait_for_healthy_hosts "${host}"
-    run mv -T -- "${RUN_DIR}/restarting.${host}" "${RUN_DIR}/restarted.${host}"
-  done
-}
-
-# If Docker has given up on the Swarm, the container keeps running, but nothing would start it again.
-require_ready_node() {
-  local host="$1"
-  if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" \
-    ready probe_service_node "${SERVICE_OF["${host}"]}"; then
-    die 75 "the Swarm node of ${host} is ${LAST_STATE}" \
-      "on ${host}: systemctl restart docker; then run this script again"
-  fi
-}
-
-probe_new_task() {
-  local service="$1" old_task="$2"
-  local task
-  task=$(get_running_task "${service}")
-  if [[ -z "${task}" || "${task}" == "${old_task}" ]]; then
-    echo stopping
-  else
-    docker_once inspect "${task}" | jq -ner 'input[0].Status.State | strings' 2>/dev/null || echo unknown
-  fi
-}
-
-# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
-# host's network and works, but the databases on this host are cut off from all others.
-require_overlay_networking() {
-  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unknown' probe_overlay_networking; then
-    die 75 "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
-      'systemctl restart docker, wait a minute, then run this script again'
-  elif [[ "${LAST_STATE}" == 'unknown' ]]; then
-    warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
-  fi
-}
-
-probe_overlay_networking() {
-  local sockets
-  if ! sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>/dev/null); then
-    echo unknown
-  elif [[ -n "${sockets}" ]]; then
-    echo up
-  else
-    echo down
-  fi
-}
-
-require_service_manager() { require_commands 'docker'; }
-
-# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
-# listed newest first, and one that is waiting for the restart delay has no error yet.
-require_no_service_error() {
-  local service="$1"
-  local error
-  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
-    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
-  if [[ -n "${error}" ]]; then
-    die 75 "${service} does not start: ${error}" \
-      "correct the cause (docker service logs ${service} may say more), then run this script again"
-  fi
-}
-
-# This includes the mark of a recovery host that was itself lost.
-clear_recovery_mark() {
-  local nodes node
-  nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
-  # Change: docker node update --label-rm plan.recovery <node>
-  for node in ${nodes}; do run docker_retry node update --label-rm plan.recovery "${node}"; done
-}
-
-get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
-
-# Prints NAME NODE_ID for each service of the stack that is pinned to a node.
-get_pins() {
-  local deployed host node
-  deployed=$(get_deployed_hosts "${HOSTS[@]}")
-  for host in ${deployed}; do
-    node=$(get_pinned_node "${SERVICE_OF["${host}"]}")
-    if [[ -n "${node}" ]]; then echo "${SERVICE_OF["${host}"]#"${STACK}_"} ${node}"; fi
-  done
-}
-
-# Prints a stack file with each node.id constraint set to the current node of the service above it.
-get_corrected_stack() {
-  local file="$1" pins="$2"
-  PINS="${pins}" awk '
-    BEGIN { count = split(ENVIRON["PINS"], words); for (i = 1; i < count; i += 2) node_of[words[i]] = words[i + 1] }
-    /^ *[^ #\r]/ {
-      indent = match($0, /[^ ]/)
-      if (indent <= service_indent) service = ""
-      key = $1
-      gsub(/["\047\r]/, "", key)
-      if (service == "" && sub(/:$/, "", key) && key in node_of) { service = key; service_indent = indent }
-      if (service != "" && match($0, /node\.id *== */)) {
-        head = substr($0, 1, RSTART + RLENGTH - 1)
-        tail = substr($0, RSTART + RLENGTH)
-        sub(/^[a-z0-9]+/, node_of[service], tail)
-        $0 = head tail
-      }
-    }
-    { print }' "${file}" | replace_former_addresses 'PGEDGE_.*ADDRESS'
-}
-
-# Deploying a stack file that pins replaced nodes would stop those servers, and can lose quorum again. Sets PINS, and
-# CORRECTED_STACK to the text of a corrected copy if one is needed.
-assess_stack_file() {
+# Prints the repair notes of a database: those in its file, and the new ones in its row.
+list_repairs() {
+  local row="$1"
   local file
-  file=$(get_stack_file)
-  PINS=$(get_pins)
-  CORRECTED_STACK=''
-  if [[ ! -s "${file}" ]]; then return; fi
-  CORRECTED_STACK=$(get_corrected_stack "${file}" "${PINS}")
-  if [[ "${CORRECTED_STACK}" == "$(<"${file}")" ]]; then CORRECTED_STACK=''; fi
+  file="${DATA_DIR}/plan-recovery/repairs/$(jq -r .id <<<"${row}")"
+  {
+    if [[ -e "${file}" ]]; then cat -- "${file}"; fi
+    jq -r '.new_repairs[]?' <<<"${row}"
+  } | sort -u | awk -v file="${file}" '{ print }
+    END { if (NR) print "copy the missing rows, between nodes with pgEdge ACE (table-diff, then table-repair), then delete " file }'
 }
 
-is_corrected_stack_pending() {
-  local file
-  file=$(get_stack_file)
-  [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}.corrected" || "$(<"${file}.corrected")" != "${CORRECTED_STACK}" ]]
-}
-
-write_corrected_stack() {
-  local file
-  file=$(get_stack_file)
-  # Change: write ${STACK_FILE}.corrected
-  run write_file "${file}.corrected" <<<"${CORRECTED_STACK}"
-}
-
-report_stack_file() {
-  local file name node host
-  file=$(get_stack_file)
-  if [[ -n "${CORRECTED_STACK}" ]]; then
-    warn "${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
-    file+='.corrected'
+# Prints the rows of the final table.
+build_database_report() {
+  local rows row database voters remote_notes follow_ups repairs unknown advice
+  rows=$(prove_databases)
+  if [[ -n "${rows}" ]]; then
+    voters=$(get_voters)
+    remote_notes=$(get_keys_below plan-recovery/repairs/)
+    while read -r row; do
+      database=$(jq -r .id <<<"${row}")
+      follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
+        || die_etcd_unreadable
+      row=$(jq -c --argjson notes "${remote_notes}" \
+        '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
+      repairs=$(list_repairs "${row}")
+      jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
+        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
+    done <<<"${rows}"
   fi
-  while read -r name node; do
-    if has_marker pins && ! grep -qsF -- "${node}" "${RUN_DIR}/pins" "${file}"; then
-      warn "before the next docker stack deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
-    fi
-  done <<<"${PINS}"
-  for host in "${HOSTS[@]}"; do
-    if ! is_registered "${host}"; then
-      warn "unless ${host} joins again, delete its service from your stack file: a deploy would let it start with its old data"
-    fi
+  has_marker from-backup || return 0
+  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
+  for database in ${unknown}; do
+    advice=$(describe_created_database "${database}")
+    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
   done
+}
+
+# Formats the rows on standard input, with one line for each thing that is left to do.
+format_database_table() {
+  jq -sr '
+    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
+      (.[] | (.problems + .unknowns + .notes) as $items
+        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
+          elif .needs_repair then "REPAIR" else "ok" end,
+          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
+          ($items[1:][] | ["", "", "", "", "", .]))]
+    | (transpose | map(map(length) | max + 2)) as $widths
+    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
+}
+
+# Prints the final table, and sets DATABASE_ROWS.
+report_databases() {
+  local table line down database
+  DATABASE_ROWS=$(build_database_report)
+  if [[ -z "${DATABASE_ROWS}" ]]; then
+    info 'The cluster has no databases'
+    return 0
+  fi
+  if has_marker from-backup; then
+    down=$(jq -r 'select(.down).id' <<<"${DATABASE_ROWS}")
+    for database in ${down}; do print_deletion_commands "${database}"; done
+    DATABASE_ROWS=$(jq -c 'if .down then
+      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
+      else . end' <<<"${DATABASE_ROWS}")
+  fi
+  table=$(format_database_table <<<"${DATABASE_ROWS}")
+  while IFS= read -r line; do info "${line}"; done <<<"${table}"
+}
+
+# A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.
+# Prints a database and a note for each such finding, unless it has been noted.
+list_new_repair_notes() {
+  local notes database note
+  notes=$(jq -r '"\(.id) \(.new_repairs[]?)"' <<<"${DATABASE_ROWS}")
+  if [[ -z "${notes}" ]]; then return 0; fi
+  while read -r database note; do
+    if ! grep -qsxF -- "${note}" "plan-recovery/repairs/${database}"; then echo "${database} ${note}"; fi
+  done <<<"${notes}"
+}
+
+save_repair_notes() {
+  local notes database note keys key
+  notes=$(list_new_repair_notes)
+  if [[ -z "${notes}" ]]; then return 0; fi
+  while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
+  # Notes from other hosts have now moved to the file, which the operator can delete.
+  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --arg saved "${notes}" \
+    'to_entries[] | select(.value | inside($saved)).key')
+  # Change: etcdctl del plan-recovery/repairs/<instance>
+  for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
+}
+
+require_healthy_databases() {
+  local broken unverified unfinished
+  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${broken}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
+      'follow the table above, then run this script again'
+  fi
+  unverified=$(jq -sr 'map(select(any(.unknowns[]?; .)).id) | join(",")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${unverified}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
+      "run this script again. If they cannot be queried from ${HOST}, check them yourself and add --skip-verification ${unverified}"
+  fi
+  unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
+}
+
+verify_databases() {
+  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has verified them in its preflight checks
+  # Rarely: rows may be missing
+  save_repair_notes
+  require_healthy_databases
+}
+
+# Prints the current row of a database. Fails if the API or etcd could not be read.
+get_database_row() {
+  local database="$1"
+  local file="${SCRATCH}/sampled-${database}.json" evidence stopped='' lost='' quarantined='' held='' failed_before=''
+  if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
+  get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
+  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
+    jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
+    return
+  elif ! can_query_database "${file}"; then
+    jq -c --arg host "${HOST}" '{id, problems: [], is_final: true,
+      unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
+    return
+  fi
+  evidence=$(collect_evidence "${file}") || return
+  if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
+    held=$(get_keys_below plan-recovery/holds/ | jq -r 'keys[]') || return
+  fi
+  if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
+    stopped=$(list_stopped_instances "${database}") || return
+    lost=$(list_lost_instances "${database}") || return
+    quarantined=$(get_quarantined_instances | jq -r .id) || return
+  fi
+  cat -- "${file}" - <<<"${evidence}" \
+    | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
+}
+
+# Writes the current row of each database to a file, several at a time. The file is empty if the row could not be read.
+sample_databases() (
+  local ids="$1"
+  local database row
+  for database in ${ids}; do
+    wait_for_job_slot
+    {
+      row=$(get_database_row "${database}" 2>/dev/null) || row=''
+      echo "${row}" >"${SCRATCH}/row-${database}"
+    } &
+  done
+  wait
+)
+
+# Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
+# may still be starting or catching up.
+prove_databases() {
+  local deadline databases database row pending reported=''
+  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
+  databases="${LAST_STATE}"
+  while [[ -n "${databases}" ]]; do
+    pending=''
+    sample_databases "${databases}"
+    for database in ${databases}; do
+      row=$(<"${SCRATCH}/row-${database}")
+      if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
+        echo "${row}"
+      elif is_before "${deadline}"; then
+        pending+="${pending:+ }${database}"
+      elif [[ -n "${row}" ]]; then
+        echo "${row}"
+      else
+        die_unreadable_databases
+      fi
+    done
+    databases="${pending}"
+    if [[ -z "${pending}" ]]; then break; fi
+    if [[ "${pending}" != "${reported}" ]]; then info "Waiting for the instances and subscriptions of ${pending// /, }"; fi
+    reported="${pending}"
+    sleep 5
+  done | jq -sc 'sort_by(.id)[]'
+}
+
+die_unreadable_databases() {
+  die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
 }
 
 # ---- runtime: the same in every script

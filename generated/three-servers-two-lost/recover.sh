@@ -583,137 +583,201 @@ finish() {
 
 # ---- functions
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the body of a successful GET on the recovery host, or fails.
-api_get() {
-  local path="$1"
-  api_request 15 -f "${RECOVERY_API}${path}"
-}
-
-# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
-api_query() {
-  local path="$1" jq_arguments=("${@:2}")
-  local body result
-  body=$(api_get "${path}") || return
-  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
-    debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 1
-  fi
-  printf '%s\n' "${result}"
-}
-
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
-
-is_registered() {
-  local host="$1"
-  is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# Prints a field of a host entry, given as a jq path, or nothing.
-get_host_field() {
-  local host="$1" path="$2"
-  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
-}
-
-# Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
-start_in_bundle() {
-  local changed
-  parse_options "$@"
-  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${SELF##*/} $*"; fi
-  cd -- "${SELF%/*}/"
-  if [[ -f SHA256SUMS ]] && ! changed=$(list_changed_files); then
-    die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
-  fi
-  use_bundled_tools
-  require_commands jq curl ip
-  HOST="${OPTIONS[--host]:-}"
-  load_new_addresses "${DATA_DIR_OF[@]}"
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
-  find_host
-  if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
-}
-
-# This is no reason to refuse during an incident: the scripts that are needed now may all be here.
-report_missing_scripts() {
-  local missing
-  load_bundle_contents
-  missing=$(list_missing_files | grep -e "-on-${HOST}\.sh\$") || return 0
-  warn "this copy of the bundle lacks ${missing//$'\n'/, }. Copy the reviewed bundle again if you can"
-}
-
-# Prints the files that do not match SHA256SUMS, and fails if there are any.
-list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
-
-# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. A file name does not tell its host, whose ID may contain -on-.
-load_bundle_contents() {
-  local plan scripts host path
-  declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
-  mapfile -t LISTED_FILES <SHA256SUMS
-  LISTED_FILES=("${LISTED_FILES[@]#*  }")
-  for plan in plan.json */plan.json; do
-    if [[ ! -f "${plan}" ]]; then continue; fi
-    scripts=$(list_planned_scripts "${plan}")
-    while read -r host path && [[ -n "${path}" ]]; do
-      path="${plan%plan.json}${path}"
-      HOST_OF_SCRIPT["${path}"]="${host}"
-      if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
-    done <<<"${scripts}"
-  done
-}
-
-# Prints HOST PATH for each script of a plan. It reads the compiler's own layout, because a reviewer may not have jq.
-list_planned_scripts() {
-  local plan="$1"
-  awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
-}
-
-# A per-host archive leaves out all scripts of the other hosts, but never only some, and never those of every host.
-is_host_left_out() {
-  local host="$1"
-  ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
-}
-
-is_per_host_archive() {
-  local host
-  for host in "${HOST_OF_SCRIPT[@]}"; do
-    if is_host_left_out "${host}"; then return 0; fi
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
   done
   return 1
 }
 
-# Prints the listed files that this copy should have, but does not.
-list_missing_files() {
-  local path
-  local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'
-  for path in "${LISTED_FILES[@]}"; do
-    if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
-    if [[ -e "${path}" || -L "${path}" ]]; then
-      echo "${path}"
-    elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
-      is_host_left_out "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
-    elif [[ "${path}" =~ ${document} ]]; then
-      is_host_left_out "${BASH_REMATCH[1]}" || echo "${path}"
-    elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
-      echo "${path}"
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Prints the IP addresses of a host name or address.
+get_ip_addresses() {
+  local address="$1"
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+    printf '%s\n' "${address}"
+  else
+    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+  fi
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_family() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
+has_address() {
+  local address="$1"
+  local ip_address route
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+http_request() {
+  local seconds="$1"
+  with_timeout "$((seconds + 3))" \
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
     fi
+  done
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
   done
 }
 
@@ -759,168 +823,6 @@ fill_in_variables() {
     filled+="${unread}"
   done
   printf '%s\n' "${filled}"
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-etcdctl_within() {
-  local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
-}
-
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
-has_joined() {
-  local host="$1" api_url="$2"
-  local state api_state
-  state=$(get_host_field "${host}" .status.state)
-  if [[ "${state}" != 'healthy' ]]; then return 1; fi
-  api_state=$(probe_api "${api_url}")
-  [[ "${api_state}" == 'serving' ]]
-}
-
-# Succeeds if the first argument equals one of the others.
-is_one_of() {
-  local wanted="$1"
-  local candidate
-  for candidate in "${@:2}"; do
-    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
-  done
-  return 1
-}
-
-# Succeeds if a list, separated by commas or white space, has exactly this item.
-is_listed() {
-  local wanted="$1" list="$2"
-  local -a items
-  read -ra items <<<"${list//[,$'\n']/ }"
-  is_one_of "${wanted}" "${items[@]}"
-}
-
-require_own_address() {
-  local address="${OPTIONS[--address]}"
-  if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
-  if ! has_address "${address}"; then
-    die 78 "this machine does not have the address ${address}" 'give one of its own: ip -o address'
-  fi
-}
-
-# Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
-find_host() {
-  local matches
-  matches=$(get_hosts_by_machine_id)
-  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
-  HOST="${OPTIONS[--host]:-${matches}}"
-  if [[ -z "${matches}" ]]; then
-    die 78 'this machine has the address of no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
-  elif [[ "${HOST}" == *' '* ]]; then
-    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
-  elif ! is_listed "${HOST}" "${matches}"; then
-    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
-  fi
-}
-
-get_hosts_by_machine_id() {
-  local host actual
-  local -a found=()
-  actual=$(cat /etc/machine-id 2>/dev/null) || return 0
-  for host in "${HOSTS[@]}"; do
-    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
-  done
-  echo "${found[*]}"
-}
-
-# Names are resolved in parallel, because the name server may be down too.
-get_hosts_by_address() (
-  local own host address
-  # Debian resolves a machine's own name to 127.0.1.1.
-  own=$(ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }')
-  for host in "${HOSTS[@]}"; do
-    for address in ${ADDRESSES_OF["${host}"]}; do
-      if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &
-    done
-  done
-  wait
-)
-
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the IP addresses of a host name or address.
-get_ip_addresses() {
-  local address="$1"
-  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
-    printf '%s\n' "${address}"
-  else
-    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
-  fi
-}
-
-is_ip_address() {
-  local address="$1"
-  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
-  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
-}
-
-is_same_family() {
-  local first="$1" second="$2"
-  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
-}
-
-has_address() {
-  local address="$1"
-  local ip_address route
-  for ip_address in $(get_ip_addresses "${address}" || true); do
-    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
-  done
-  return 1
-}
-
-# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
-http_request() {
-  local seconds="$1"
-  with_timeout "$((seconds + 3))" \
-    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
@@ -1034,85 +936,236 @@ replace_former_addresses() {
   sed -E "${program}"
 }
 
-# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
-parse_options() {
-  local flag
-  while (($# > 0)); do
-    flag="$1"
-    if [[ "${flag}" == '--help' ]]; then
-      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
-      exit 0
-    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
-      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
-    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
-      OPTIONS["${flag}"]='yes'
-      shift
-    else
-      set_option "${flag}" "${2:-}"
-      shift 2
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
+start_in_bundle() {
+  local changed
+  parse_options "$@"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${SELF##*/} $*"; fi
+  cd -- "${SELF%/*}/"
+  if [[ -f SHA256SUMS ]] && ! changed=$(list_changed_files); then
+    die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
+  fi
+  use_bundled_tools
+  require_commands jq curl ip
+  HOST="${OPTIONS[--host]:-}"
+  load_new_addresses "${DATA_DIR_OF[@]}"
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
+  find_host
+  if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
+}
+
+# This is no reason to refuse during an incident: the scripts that are needed now may all be here.
+report_missing_scripts() {
+  local missing
+  load_bundle_contents
+  missing=$(list_missing_files | grep -e "-on-${HOST}\.sh\$") || return 0
+  warn "this copy of the bundle lacks ${missing//$'\n'/, }. Copy the reviewed bundle again if you can"
+}
+
+# Prints the files that do not match SHA256SUMS, and fails if there are any.
+list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
+
+# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. A file name does not tell its host, whose ID may contain -on-.
+load_bundle_contents() {
+  local plan scripts host path
+  declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
+  mapfile -t LISTED_FILES <SHA256SUMS
+  LISTED_FILES=("${LISTED_FILES[@]#*  }")
+  for plan in plan.json */plan.json; do
+    if [[ ! -f "${plan}" ]]; then continue; fi
+    scripts=$(list_planned_scripts "${plan}")
+    while read -r host path && [[ -n "${path}" ]]; do
+      path="${plan%plan.json}${path}"
+      HOST_OF_SCRIPT["${path}"]="${host}"
+      if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
+    done <<<"${scripts}"
+  done
+}
+
+# Prints HOST PATH for each script of a plan. It reads the compiler's own layout, because a reviewer may not have jq.
+list_planned_scripts() {
+  local plan="$1"
+  awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
+}
+
+# A per-host archive leaves out all scripts of the other hosts, but never only some, and never those of every host.
+is_host_left_out() {
+  local host="$1"
+  ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
+}
+
+is_per_host_archive() {
+  local host
+  for host in "${HOST_OF_SCRIPT[@]}"; do
+    if is_host_left_out "${host}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the listed files that this copy should have, but does not.
+list_missing_files() {
+  local path
+  local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'
+  for path in "${LISTED_FILES[@]}"; do
+    if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
+    if [[ -e "${path}" || -L "${path}" ]]; then
+      echo "${path}"
+    elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
+      is_host_left_out "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
+    elif [[ "${path}" =~ ${document} ]]; then
+      is_host_left_out "${BASH_REMATCH[1]}" || echo "${path}"
+    elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
+      echo "${path}"
     fi
   done
 }
 
-set_option() {
-  local flag="$1" value="$2"
-  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
-  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
-  case "${placeholder}" in
-    *FILE) # the script changes its working directory
-      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
-      ;;
-    *,*) # a list, which may also be given by repeating the flag
-      pattern='^[A-Za-z0-9._,-]+$'
-      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
-      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
-      ;;
-    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
-    N) pattern='^[1-9][0-9]*$' ;;
-    *) ;;
-  esac
-  if [[ ! "${value}" =~ ${pattern} ]]; then
-    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+require_own_address() {
+  local address="${OPTIONS[--address]}"
+  if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
+  if ! has_address "${address}"; then
+    die 78 "this machine does not have the address ${address}" 'give one of its own: ip -o address'
   fi
-  OPTIONS["${flag}"]="${value}"
 }
 
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
-print_line() {
-  local text="$1"
-  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
-} 2>/dev/null
-
-log() {
-  local text="$1"
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
-} 2>/dev/null
-
-info() {
-  local text="$1"
-  print_line "${text}"
-  log "${text}"
+# Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
+find_host() {
+  local matches
+  matches=$(get_hosts_by_machine_id)
+  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
+  HOST="${OPTIONS[--host]:-${matches}}"
+  if [[ -z "${matches}" ]]; then
+    die 78 'this machine has the address of no host in this bundle' \
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
+  elif [[ "${HOST}" == *' '* ]]; then
+    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
+  elif ! is_listed "${HOST}" "${matches}"; then
+    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
+  fi
 }
 
-debug() {
-  local text="$1"
-  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
-  log "${text}"
+get_hosts_by_machine_id() {
+  local host actual
+  local -a found=()
+  actual=$(cat /etc/machine-id 2>/dev/null) || return 0
+  for host in "${HOSTS[@]}"; do
+    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
+  done
+  echo "${found[*]}"
 }
 
-warn() {
-  local text="$1"
-  info "WARNING: ${text}"
-}
-
-# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
-# tell a reported error from a command that failed silently.
-die() {
-  local status="$1" problem="$2" fix="$3"
-  info "ERROR: ${problem//$'\n'/ }"
-  info "Fix: ${fix}"
-  exit "$((status == 1 ? 70 : status))"
-}
+# Names are resolved in parallel, because the name server may be down too.
+get_hosts_by_address() (
+  local own host address
+  # Debian resolves a machine's own name to 127.0.1.1.
+  own=$(ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }')
+  for host in "${HOSTS[@]}"; do
+    for address in ${ADDRESSES_OF["${host}"]}; do
+      if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &
+    done
+  done
+  wait
+)
 
 # Markers are entries of RUN_DIR that record how far a recovery has come on this host:
 #   id           it has begun; holds RECOVERY_ID
@@ -1136,69 +1189,6 @@ select_latest_run() {
     fi
   done
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
-with_timeout() {
-  local seconds="$1"
-  local status=0
-  timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
-  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
-  wait "$!" || status=$?
-  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
-  return "${status}"
-}
-
-# Prints the output of a query. One timeout on a busy host is no reason to stop.
-retry_once() {
-  local output
-  output=$("$@" 2>/dev/null) || output=$("$@") || return
-  printf '%s\n' "${output}"
-}
-
-# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
-use_bundled_tools() {
-  local architecture expected found folder
-  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
-  architecture=$(uname -m)
-  architecture="${architecture/#x86_64/amd64}"
-  architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
-
-  for folder in "${SELF%/*}"{,/..,/../..}; do
-    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
-      continue
-    fi
-    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
-      || [[ "${found}" != "${expected}" ]]; then
-      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-    fi
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
-    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
-    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
-    return
-  done
-  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
-}
-
-require_executable_tools() {
-  local directory="$1"
-  local unusable
-  unusable=$(find "${directory}" ! -executable)
-  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
-    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
-      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
-  fi
-}
-
-require_commands() {
-  local name
-  for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
-  done
 }
 
 read_identity() {
@@ -1262,6 +1252,16 @@ get_quarantined_instances() {
   if [[ "${records}" == '{}' ]]; then return 0; fi
   get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
     | select($record and $record.created_at == .created_at) | . + $record'
+}
+
+# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
+has_joined() {
+  local host="$1" api_url="$2"
+  local state api_state
+  state=$(get_host_field "${host}" .status.state)
+  if [[ "${state}" != 'healthy' ]]; then return 1; fi
+  api_state=$(probe_api "${api_url}")
+  [[ "${api_state}" == 'serving' ]]
 }
 
 set -euo pipefail

@@ -69,90 +69,6 @@ run_backup_script() {
 
 # ---- functions
 
-# Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
-start_in_bundle() {
-  local changed
-  parse_options "$@"
-  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${SELF##*/} $*"; fi
-  cd -- "${SELF%/*}/"
-  if [[ -f SHA256SUMS ]] && ! changed=$(list_changed_files); then
-    die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
-  fi
-  use_bundled_tools
-  require_commands jq curl ip
-  HOST="${OPTIONS[--host]:-}"
-  load_new_addresses "${DATA_DIR_OF[@]}"
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
-  find_host
-  if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
-}
-
-# This is no reason to refuse during an incident: the scripts that are needed now may all be here.
-report_missing_scripts() {
-  local missing
-  load_bundle_contents
-  missing=$(list_missing_files | grep -e "-on-${HOST}\.sh\$") || return 0
-  warn "this copy of the bundle lacks ${missing//$'\n'/, }. Copy the reviewed bundle again if you can"
-}
-
-# Prints the files that do not match SHA256SUMS, and fails if there are any.
-list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
-
-# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. A file name does not tell its host, whose ID may contain -on-.
-load_bundle_contents() {
-  local plan scripts host path
-  declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
-  mapfile -t LISTED_FILES <SHA256SUMS
-  LISTED_FILES=("${LISTED_FILES[@]#*  }")
-  for plan in plan.json */plan.json; do
-    if [[ ! -f "${plan}" ]]; then continue; fi
-    scripts=$(list_planned_scripts "${plan}")
-    while read -r host path && [[ -n "${path}" ]]; do
-      path="${plan%plan.json}${path}"
-      HOST_OF_SCRIPT["${path}"]="${host}"
-      if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
-    done <<<"${scripts}"
-  done
-}
-
-# Prints HOST PATH for each script of a plan. It reads the compiler's own layout, because a reviewer may not have jq.
-list_planned_scripts() {
-  local plan="$1"
-  awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
-}
-
-# A per-host archive leaves out all scripts of the other hosts, but never only some, and never those of every host.
-is_host_left_out() {
-  local host="$1"
-  ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
-}
-
-is_per_host_archive() {
-  local host
-  for host in "${HOST_OF_SCRIPT[@]}"; do
-    if is_host_left_out "${host}"; then return 0; fi
-  done
-  return 1
-}
-
-# Prints the listed files that this copy should have, but does not.
-list_missing_files() {
-  local path
-  local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'
-  for path in "${LISTED_FILES[@]}"; do
-    if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
-    if [[ -e "${path}" || -L "${path}" ]]; then
-      echo "${path}"
-    elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
-      is_host_left_out "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
-    elif [[ "${path}" =~ ${document} ]]; then
-      is_host_left_out "${BASH_REMATCH[1]}" || echo "${path}"
-    elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
-      echo "${path}"
-    fi
-  done
-}
-
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -170,53 +86,6 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
-
-require_own_address() {
-  local address="${OPTIONS[--address]}"
-  if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
-  if ! has_address "${address}"; then
-    die 78 "this machine does not have the address ${address}" 'give one of its own: ip -o address'
-  fi
-}
-
-# Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
-find_host() {
-  local matches
-  matches=$(get_hosts_by_machine_id)
-  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
-  HOST="${OPTIONS[--host]:-${matches}}"
-  if [[ -z "${matches}" ]]; then
-    die 78 'this machine has the address of no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
-  elif [[ "${HOST}" == *' '* ]]; then
-    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
-  elif ! is_listed "${HOST}" "${matches}"; then
-    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
-  fi
-}
-
-get_hosts_by_machine_id() {
-  local host actual
-  local -a found=()
-  actual=$(cat /etc/machine-id 2>/dev/null) || return 0
-  for host in "${HOSTS[@]}"; do
-    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
-  done
-  echo "${found[*]}"
-}
-
-# Names are resolved in parallel, because the name server may be down too.
-get_hosts_by_address() (
-  local own host address
-  # Debian resolves a machine's own name to 127.0.1.1.
-  own=$(ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }')
-  for host in "${HOSTS[@]}"; do
-    for address in ${ADDRESSES_OF["${host}"]}; do
-      if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &
-    done
-  done
-  wait
-)
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -246,78 +115,6 @@ has_address() {
     if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -455,6 +252,209 @@ require_commands() {
     if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
   done
 }
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
+start_in_bundle() {
+  local changed
+  parse_options "$@"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${SELF##*/} $*"; fi
+  cd -- "${SELF%/*}/"
+  if [[ -f SHA256SUMS ]] && ! changed=$(list_changed_files); then
+    die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
+  fi
+  use_bundled_tools
+  require_commands jq curl ip
+  HOST="${OPTIONS[--host]:-}"
+  load_new_addresses "${DATA_DIR_OF[@]}"
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
+  find_host
+  if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
+}
+
+# This is no reason to refuse during an incident: the scripts that are needed now may all be here.
+report_missing_scripts() {
+  local missing
+  load_bundle_contents
+  missing=$(list_missing_files | grep -e "-on-${HOST}\.sh\$") || return 0
+  warn "this copy of the bundle lacks ${missing//$'\n'/, }. Copy the reviewed bundle again if you can"
+}
+
+# Prints the files that do not match SHA256SUMS, and fails if there are any.
+list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
+
+# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. A file name does not tell its host, whose ID may contain -on-.
+load_bundle_contents() {
+  local plan scripts host path
+  declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
+  mapfile -t LISTED_FILES <SHA256SUMS
+  LISTED_FILES=("${LISTED_FILES[@]#*  }")
+  for plan in plan.json */plan.json; do
+    if [[ ! -f "${plan}" ]]; then continue; fi
+    scripts=$(list_planned_scripts "${plan}")
+    while read -r host path && [[ -n "${path}" ]]; do
+      path="${plan%plan.json}${path}"
+      HOST_OF_SCRIPT["${path}"]="${host}"
+      if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
+    done <<<"${scripts}"
+  done
+}
+
+# Prints HOST PATH for each script of a plan. It reads the compiler's own layout, because a reviewer may not have jq.
+list_planned_scripts() {
+  local plan="$1"
+  awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
+}
+
+# A per-host archive leaves out all scripts of the other hosts, but never only some, and never those of every host.
+is_host_left_out() {
+  local host="$1"
+  ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
+}
+
+is_per_host_archive() {
+  local host
+  for host in "${HOST_OF_SCRIPT[@]}"; do
+    if is_host_left_out "${host}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the listed files that this copy should have, but does not.
+list_missing_files() {
+  local path
+  local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'
+  for path in "${LISTED_FILES[@]}"; do
+    if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
+    if [[ -e "${path}" || -L "${path}" ]]; then
+      echo "${path}"
+    elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
+      is_host_left_out "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
+    elif [[ "${path}" =~ ${document} ]]; then
+      is_host_left_out "${BASH_REMATCH[1]}" || echo "${path}"
+    elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
+      echo "${path}"
+    fi
+  done
+}
+
+require_own_address() {
+  local address="${OPTIONS[--address]}"
+  if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
+  if ! has_address "${address}"; then
+    die 78 "this machine does not have the address ${address}" 'give one of its own: ip -o address'
+  fi
+}
+
+# Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
+find_host() {
+  local matches
+  matches=$(get_hosts_by_machine_id)
+  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
+  HOST="${OPTIONS[--host]:-${matches}}"
+  if [[ -z "${matches}" ]]; then
+    die 78 'this machine has the address of no host in this bundle' \
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
+  elif [[ "${HOST}" == *' '* ]]; then
+    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
+  elif ! is_listed "${HOST}" "${matches}"; then
+    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
+  fi
+}
+
+get_hosts_by_machine_id() {
+  local host actual
+  local -a found=()
+  actual=$(cat /etc/machine-id 2>/dev/null) || return 0
+  for host in "${HOSTS[@]}"; do
+    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
+  done
+  echo "${found[*]}"
+}
+
+# Names are resolved in parallel, because the name server may be down too.
+get_hosts_by_address() (
+  local own host address
+  # Debian resolves a machine's own name to 127.0.1.1.
+  own=$(ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }')
+  for host in "${HOSTS[@]}"; do
+    for address in ${ADDRESSES_OF["${host}"]}; do
+      if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &
+    done
+  done
+  wait
+)
 
 set -euo pipefail
 exec 3>&1

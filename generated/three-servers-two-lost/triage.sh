@@ -1222,63 +1222,6 @@ list_hold_files() {
   done
 }
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# Requires certificates that the CA signed, that are valid now and match their keys.
-require_valid_certificates() {
-  local directory="$1"
-  local name verdict certified_key public_key
-  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
-  for name in etcd-user etcd-server; do
-    if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
-      die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
-    fi
-    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
-    public_key=$(openssl pkey -pubout -in "${directory}/${name}.key" 2>/dev/null) || public_key='unreadable'
-    if [[ "${public_key}" != "${certified_key}" ]]; then
-      die 78 "${name}.key does not match ${name}.crt" "${restore}"
-    fi
-  done
-}
-
-require_certified_address() {
-  local directory="$1"
-  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
-  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
-    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
-      "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
-  fi
-}
-
-# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
-get_ca_fingerprint() {
-  local certificate="$1"
-  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
-}
-
-etcdctl_within() {
-  local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
-}
-
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -1295,51 +1238,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
-find_host() {
-  local matches
-  matches=$(get_hosts_by_machine_id)
-  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
-  HOST="${OPTIONS[--host]:-${matches}}"
-  if [[ -z "${matches}" ]]; then
-    die 78 'this machine has the address of no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
-  elif [[ "${HOST}" == *' '* ]]; then
-    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
-  elif ! is_listed "${HOST}" "${matches}"; then
-    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
-  fi
-}
-
-get_hosts_by_machine_id() {
-  local host actual
-  local -a found=()
-  actual=$(cat /etc/machine-id 2>/dev/null) || return 0
-  for host in "${HOSTS[@]}"; do
-    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
-  done
-  echo "${found[*]}"
-}
-
-# Names are resolved in parallel, because the name server may be down too.
-get_hosts_by_address() (
-  local own host address
-  # Debian resolves a machine's own name to 127.0.1.1.
-  own=$(ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }')
-  for host in "${HOSTS[@]}"; do
-    for address in ${ADDRESSES_OF["${host}"]}; do
-      if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &
-    done
-  done
-  wait
-)
-
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
 # Prints the IP addresses of a host name or address.
@@ -1455,49 +1353,6 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
-}
-
-# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
-# stopped member with intact data. `voters` is the member list that the server reports, or null.
-get_quorum_rule() {
-  cat <<'JQ'
-def quorum_size: length / 2 | floor + 1;
-def ids_in(states): map(select(.state | IN(states)).id);
-
-# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
-def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
-
-# Counts the voters that can run, in the list that comes closest to a majority.
-def count_voters:
-  ids_in("running", "startable") as $can_run
-  | reported_voter_lists
-  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-    | .missing = .required - (.available | length))
-  | min_by(.missing);
-
-# `hosts` are the servers that the verdict is due to.
-def assess_quorum:
-  count_voters as $count
-  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-    else {verdict: "lost", hosts: $count.available} end
-  | . + ($count | {required, missing,
-      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-JQ
-}
-
-# Succeeds if a certificate is valid for a host name or an IP address.
-covers_address() {
-  local certificate="$1" address="$2"
-  local verdict check='-checkhost'
-  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
-  # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
-  [[ "${verdict}" == *'does match'* ]]
 }
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
@@ -1630,6 +1485,312 @@ require_gnu_tar() {
     die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
   fi
   require_version 1.29 tar --version
+}
+
+# Succeeds if a certificate is valid for a host name or an IP address.
+covers_address() {
+  local certificate="$1" address="$2"
+  local verdict check='-checkhost'
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
+  [[ "${verdict}" == *'does match'* ]]
+}
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires certificates that the CA signed, that are valid now and match their keys.
+require_valid_certificates() {
+  local directory="$1"
+  local name verdict certified_key public_key
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  for name in etcd-user etcd-server; do
+    if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
+      die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
+    fi
+    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
+    public_key=$(openssl pkey -pubout -in "${directory}/${name}.key" 2>/dev/null) || public_key='unreadable'
+    if [[ "${public_key}" != "${certified_key}" ]]; then
+      die 78 "${name}.key does not match ${name}.crt" "${restore}"
+    fi
+  done
+}
+
+require_certified_address() {
+  local directory="$1"
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
+    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
+      "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
+  fi
+}
+
+# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
+get_ca_fingerprint() {
+  local certificate="$1"
+  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
+}
+
+# Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
+find_host() {
+  local matches
+  matches=$(get_hosts_by_machine_id)
+  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
+  HOST="${OPTIONS[--host]:-${matches}}"
+  if [[ -z "${matches}" ]]; then
+    die 78 'this machine has the address of no host in this bundle' \
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
+  elif [[ "${HOST}" == *' '* ]]; then
+    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
+  elif ! is_listed "${HOST}" "${matches}"; then
+    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
+  fi
+}
+
+get_hosts_by_machine_id() {
+  local host actual
+  local -a found=()
+  actual=$(cat /etc/machine-id 2>/dev/null) || return 0
+  for host in "${HOSTS[@]}"; do
+    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
+  done
+  echo "${found[*]}"
+}
+
+# Names are resolved in parallel, because the name server may be down too.
+get_hosts_by_address() (
+  local own host address
+  # Debian resolves a machine's own name to 127.0.1.1.
+  own=$(ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }')
+  for host in "${HOSTS[@]}"; do
+    for address in ${ADDRESSES_OF["${host}"]}; do
+      if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &
+    done
+  done
+  wait
+)
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
+require_service_as_planned() {
+  local container sources environment config
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then return; fi
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if ! has_data_dir_among "${sources}"; then
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+has_data_dir_among() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}")
+  while IFS= read -r source; do
+    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
+# stopped member with intact data. `voters` is the member list that the server reports, or null.
+get_quorum_rule() {
+  cat <<'JQ'
+def quorum_size: length / 2 | floor + 1;
+def ids_in(states): map(select(.state | IN(states)).id);
+
+# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+# Counts the voters that can run, in the list that comes closest to a majority.
+def count_voters:
+  ids_in("running", "startable") as $can_run
+  | reported_voter_lists
+  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+    | .missing = .required - (.available | length))
+  | min_by(.missing);
+
+# `hosts` are the servers that the verdict is due to.
+def assess_quorum:
+  count_voters as $count
+  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+    else {verdict: "lost", hosts: $count.available} end
+  | . + ($count | {required, missing,
+      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+JQ
 }
 
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
@@ -1931,167 +2092,6 @@ is_responding() {
 require_responding() {
   local path="$1" fix="$2"
   if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
-}
-
-# Reads paths inside a container, and prints where its mounts put them on this host.
-map_container_paths() {
-  local mounts="$1"
-  jq -Rr --argjson mounts "${mounts}" '. as $path
-    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
-    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
-}
-
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + DEADLINE_SWARM))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# For probes. Docker itself takes 20 s to give up on finding a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-# Prints the newest container of this host's service as JSON, or nothing if there is none.
-get_latest_container() {
-  local id container
-  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
-    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
-    if [[ -z "${id}" ]]; then return; fi
-    if container=$(docker_once inspect "${id}" 2>&1); then
-      jq -c '.[0]' <<<"${container}"
-      return
-    fi
-  done
-  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
-}
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) echo unknown ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  fi
-}
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
-require_service_as_planned() {
-  local container sources environment config
-  container=$(get_latest_container)
-  if [[ -z "${container}" ]]; then return; fi
-  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if ! has_data_dir_among "${sources}"; then
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
-  fi
-  environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  config=$(get_config_path "${container}")
-  require_planned_ports "${SERVICE}" "${environment}" "${config}"
-}
-
-# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
-require_planned_ports() {
-  local subject="$1" environment="$2" config="$3"
-  local key variable port
-  local -A planned=([http.port]="${API_URL##*:}")
-  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
-  if is_one_of "${HOST}" "${SERVERS[@]}"; then
-    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
-  fi
-  for key in "${!planned[@]}"; do
-    variable="PGEDGE_${key/./__}"
-    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
-    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
-      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
-        'correct the inventory, and compile again'
-    fi
-  done
-}
-
-# Prints where a container's configuration file is on this host, or nothing.
-get_config_path() {
-  local container="$1"
-  local path mounts
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
-  if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  map_container_paths "${mounts}" <<<"${path}"
-}
-
-has_data_dir_among() {
-  local sources="$1"
-  local data_dir source resolved
-  data_dir=$(realpath -m -- "${DATA_DIR}")
-  while IFS= read -r source; do
-    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
-  done <<<"${sources}"
-  return 1
 }
 
 set -euo pipefail

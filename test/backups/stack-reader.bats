@@ -2,7 +2,7 @@
 # The scripts read stack files as a real YAML parser does.
 load case
 
-setup() { source templates/functions/swarm/stack-reader.sh; }
+setup() { source templates/functions/08-swarm/stack-reader.sh; }
 
 teardown() { :; }
 

@@ -14,6 +14,11 @@ const sources = readdirSync(folder, { recursive: true, encoding: 'utf8' })
   .filter((path) => /\.(sh|sh\.hbs|jq)$/u.test(path))
   .map((path) => ({ path, text: readFileSync(new URL(path, folder), 'utf8') }));
 
+/** These are inlined into other jq programs, and never called. */
+const jqModules = sources
+  .flatMap(({ text }) => [...text.matchAll(/^include "(.*)";$/gmu)])
+  .map(([, name = '']) => `jq_${name.replaceAll('-', '_')}`);
+
 /** The distinct scripts of a cluster that uses every feature, before an incident and after a total loss. */
 function emitScripts(orchestrator: string): readonly string[] {
   const createHost = (mode: string, index: number) => ({
@@ -52,17 +57,19 @@ function emitScripts(orchestrator: string): readonly string[] {
 // A script carries only the library functions that it reaches, so this also finds a dead chain of calls.
 test('every library function ends up in a script', () => {
   const scripts = ['swarm', 'systemd'].flatMap(emitScripts);
-  const functions = sources
-    .filter(({ path }) => /\/.*\.sh$/u.test(path))
-    .flatMap(({ path, text }) => parseFunctions(text).map((each) => ({ path, ...each })));
+  const { library, monitoringLibrary } = loadTemplates();
+  const functions = [library.swarm, library.systemd, monitoringLibrary]
+    .flatMap(parseFunctions)
+    .filter(({ name }) => !jqModules.includes(name));
   expect(functions.length).toBeGreaterThan(300);
   const dead = functions.filter(({ text }) => !scripts.some((script) => script.includes(text)));
-  expect(dead.map(({ path, name }) => `${path}: ${name}`)).toEqual([]);
+  expect(dead.map(({ name }) => name)).toEqual([]);
 });
 
 test('every function of a template, and every jq function, is mentioned besides its definition', () => {
   const definition = /^ *(\w+)\(\) |\bdef (\w+)[:(]/gmu;
-  const code = sources.map(({ text }) => text.replace(/^ *#.*$/gmu, '').replace(definition, ''));
+  const texts = [...sources.map(({ text }) => text), loadTemplates().library.swarm];
+  const code = texts.map((text) => text.replace(/^ *#.*$/gmu, '').replace(definition, ''));
   const mentioned = new Set(code.join('\n').match(/\w+/gu));
   const dead = sources.flatMap(({ path, text }) =>
     [...text.matchAll(definition)]

@@ -2,7 +2,7 @@
 
 // Runs the progress query in a real Postgres, on stand-ins for Spock's catalogs.
 
-import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -32,9 +32,8 @@ test('finds the position and the last applied commit with the catalogs of Spock 
   const shell = $({ cwd: directory, quiet: true });
   await shell`${asUser} ${postgres}/initdb --no-sync data`;
 
-  const printQuery = 'source templates/functions/databases/progress.sh; get_progress_query';
-  const { stdout } = await $`bash -c ${printQuery}`;
-  const query = stdout.replaceAll('\n', ' ');
+  const source = readFileSync('templates/functions/10-databases/progress.sql', 'utf8');
+  const query = source.replace(/^--.*/gmu, '').replaceAll('\n', ' ');
   const rename = 'ALTER TABLE spock.progress RENAME remote_lsn TO remote_commit_lsn';
   const input = `${[catalogs, query, rename, query].join('\n')}\n`;
   const settings = ['-c', 'track_commit_timestamp=on', '-c', 'exit_on_error=on'];

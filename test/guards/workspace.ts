@@ -66,7 +66,7 @@ export function createWorkspace(): void {
   }
   const outside = join(workspace, '../outside');
   fs.writeFileSync(
-    join(workspace, 'templates/functions/guard.sh'),
+    join(workspace, 'templates/functions/01-base/guard.sh'),
     fs.readFileSync('test/guards/call-guard.sh', 'utf8').replace('@OUTSIDE@', outside),
   );
   fs.appendFileSync(

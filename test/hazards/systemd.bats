@@ -75,8 +75,8 @@ with_config() {
 }
 
 @test "systemd: Spock must match the Postgres version, and is optional from Control Plane 1.0" {
-  # shellcheck source=templates/functions/systemd/packages.sh
-  source "${BATS_TEST_DIRNAME}/../../templates/functions/systemd/packages.sh"
+  # shellcheck source=templates/functions/04-service/systemd/packages.sh
+  source "${BATS_TEST_DIRNAME}/../../templates/functions/04-service/systemd/packages.sh"
   install /dev/null "${BATS_TEST_TMPDIR}/pg_config"
   PATH+=":${BATS_TEST_TMPDIR}"
   assert has_usable_postgres $'pgedge-postgresql17 17.1\npgedge-spock50_17 5.0'

@@ -10,8 +10,8 @@ setup() {
   bats_load_library bats-support
   bats_load_library bats-assert
   load watched
-  # shellcheck source=templates/functions/quorum.sh
-  source "${BATS_TEST_DIRNAME}/../../templates/functions/quorum.sh"
+  # shellcheck source=templates/functions/06-quorum/quorum.sh
+  source "${BATS_TEST_DIRNAME}/../../templates/functions/06-quorum/quorum.sh"
 }
 
 # assess STATE[=VOTERS]... prints the verdict on host-1, host-2 and so on. VOTERS are digits; u is an unstarted member.

@@ -9,8 +9,8 @@ own_cluster='cdf818194e3a8c32'
 setup() {
   local HOST='host-1' DATA_DIR="${BATS_TEST_TMPDIR}/it's data" SERVERS=(host-1 host-2 host-3)
   local -A PEER_URL_OF=(['host-2']=peer-2 ['host-3']=peer-3)
-  # shellcheck source=templates/functions/systemd/start-guard.sh
-  source "${BATS_TEST_DIRNAME}/../../templates/functions/systemd/start-guard.sh"
+  # shellcheck source=templates/functions/04-service/systemd/start-guard.sh
+  source "${BATS_TEST_DIRNAME}/../../templates/functions/04-service/systemd/start-guard.sh"
   mkdir -p "${DATA_DIR}"/{etcd/member/wal,bin}
   cd "${DATA_DIR}" || return
   get_start_guard_script >guard.sh

@@ -22,27 +22,27 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   remove_watch_timer:  [rarely, if --remove is given]
-#     663   systemctl disable --now plan-acme-host-1-watch.timer
-#     665   rm /etc/systemd/system/plan-acme-host-1-watch.{service,timer}
+#     855   systemctl disable --now plan-acme-host-1-watch.timer
+#     857   rm /etc/systemd/system/plan-acme-host-1-watch.{service,timer}
 #   remove_timers:  [rarely, if --remove is given]
-#     848   systemctl disable --now plan-acme-host-1-{snapshot,rehearse}.timer
-#     850   rm {/etc/systemd/system/,/var/lib/systemd/timers/stamp-}plan-acme-host-1-{snapshot,rehearse}.timer
-#     853   rm /etc/systemd/system/plan-acme-host-1@.service {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1
-#     855   systemctl daemon-reload
+#     794   systemctl disable --now plan-acme-host-1-{snapshot,rehearse}.timer
+#     796   rm {/etc/systemd/system/,/var/lib/systemd/timers/stamp-}plan-acme-host-1-{snapshot,rehearse}.timer
+#     799   rm /etc/systemd/system/plan-acme-host-1@.service {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1
+#     801   systemctl daemon-reload
 #   install_timer_scripts:
-#     755   write {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1/...  (the scripts and tools, in the first that is writable)
-#     757   rm {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1/{tools,tools.new}
+#     701   write {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1/...  (the scripts and tools, in the first that is writable)
+#     703   rm {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1/{tools,tools.new}
 #   enable_timers:
-#     792   write /etc/systemd/system/plan-acme-host-1@.service
-#     817   write /etc/systemd/system/plan-acme-host-1-snapshot.timer
-#     817   write /etc/systemd/system/plan-acme-host-1-rehearse.timer
-#     808   systemctl daemon-reload
-#     810   systemctl enable --now plan-acme-host-1-{snapshot,rehearse}.timer
+#     738   write /etc/systemd/system/plan-acme-host-1@.service
+#     763   write /etc/systemd/system/plan-acme-host-1-snapshot.timer
+#     763   write /etc/systemd/system/plan-acme-host-1-rehearse.timer
+#     754   systemctl daemon-reload
+#     756   systemctl enable --now plan-acme-host-1-{snapshot,rehearse}.timer
 #   install_watch_timer:
-#     615   write {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1/{before/watch.sh,run-watch.sh}
-#     618   write /etc/systemd/system/plan-acme-host-1-watch.{service,timer}
-#     639   systemctl daemon-reload
-#     641   systemctl enable --now plan-acme-host-1-watch.timer  (every minute, it writes plan.prom for node_exporter)
+#     807   write {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1/{before/watch.sh,run-watch.sh}
+#     810   write /etc/systemd/system/plan-acme-host-1-watch.{service,timer}
+#     831   systemctl daemon-reload
+#     833   systemctl enable --now plan-acme-host-1-watch.timer  (every minute, it writes plan.prom for node_exporter)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -113,81 +113,6 @@ apply() {
 
 # ---- functions
 
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
-  require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
-require_credentials() {
-  local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -235,48 +160,6 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
-  esac
-}
-
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
   local address="$1"
@@ -312,97 +195,6 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -610,60 +402,228 @@ require_gnu_tar() {
   require_version 1.29 tar --version
 }
 
-install_watch_timer() {
-  local name="$1" directory="$2"
-  # Change: write {/usr/local/lib,/opt,/var/lib}/${name}/{before/watch.sh,run-watch.sh}
-  run write_file "${directory}/before/watch.sh" <"${SELF%/*}/watch.sh"
-  write_watch_runner "${directory}/run-watch.sh"
-  # Change: write /etc/systemd/system/${name}-watch.{service,timer}
-  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-watch.service" <<END
-[Unit]
-Description=Control Plane quorum and backup checks on ${HOST}
-
-[Service]
-Type=oneshot
-ExecStart=/bin/bash ${directory}/run-watch.sh
-TimeoutStartSec=2min
-END
-  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-watch.timer" <<END
-[Unit]
-Description=Control Plane monitoring timer on ${HOST}
-
-[Timer]
-OnCalendar=minutely
-AccuracySec=10s
-
-[Install]
-WantedBy=timers.target
-END
-  # Change: systemctl daemon-reload
-  run systemctl daemon-reload
-  # Change: systemctl enable --now ${name}-watch.timer (every minute, it writes plan.prom for node_exporter)
-  run systemctl enable --now "${name}-watch.timer"
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
 }
 
-# It looks for node_exporter on every run, so that the two can be installed in either order.
-write_watch_runner() {
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
   local path="$1"
-  run write_file "${path}" <<'END'
-# Writes metrics for node_exporter. Without node_exporter, the unit fails unless watch.sh reports OK.
-watch="${0%/*}/before/watch.sh"
-for directory in /var/lib/prometheus/node-exporter /var/lib/node_exporter{/textfile_collector,}; do
-  if [[ ! -d "${directory}" ]]; then continue; fi
-  metrics=$(bash "${watch}" --metrics) || { echo "${metrics}" && exit 1; }
-  install -m 644 /dev/stdin "${directory}/plan.new" <<<"${metrics}" && mv -fT "${directory}"/plan.{new,prom}
-  exit
-done
-exec bash "${watch}"
-END
-}
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
 
-remove_watch_timer() {
-  local name="$1"
-  # Change: systemctl disable --now ${name}-watch.timer
-  if [[ -e "/etc/systemd/system/${name}-watch.timer" ]]; then run systemctl disable --now "${name}-watch.timer"; fi
-  # Change: rm /etc/systemd/system/${name}-watch.{service,timer}
-  run rm -f -- "/etc/systemd/system/${name}-watch."{service,timer}
+require_responding() {
+  local path="$1" fix="$2"
+  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
 }
 
 # Points etcdctl at this host's member. Without a leader, nobody can log in to it.
@@ -705,20 +665,6 @@ require_room_for_backup() {
 
 require_backup_disk() {
   require_responding "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
-}
-
-# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
-# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
-is_responding() {
-  local path="$1"
-  local status=0 killed=137
-  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
-  ((status != killed))
-} >/dev/null 2>&1
-
-require_responding() {
-  local path="$1" fix="$2"
-  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
 }
 
 # Prints the directory for the installed scripts. On an immutable operating system, all of /usr is read-only.
@@ -856,7 +802,61 @@ remove_timers() {
   run systemctl daemon-reload
 }
 
-require_service_manager() { require_commands 'docker'; }
+install_watch_timer() {
+  local name="$1" directory="$2"
+  # Change: write {/usr/local/lib,/opt,/var/lib}/${name}/{before/watch.sh,run-watch.sh}
+  run write_file "${directory}/before/watch.sh" <"${SELF%/*}/watch.sh"
+  write_watch_runner "${directory}/run-watch.sh"
+  # Change: write /etc/systemd/system/${name}-watch.{service,timer}
+  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-watch.service" <<END
+[Unit]
+Description=Control Plane quorum and backup checks on ${HOST}
+
+[Service]
+Type=oneshot
+ExecStart=/bin/bash ${directory}/run-watch.sh
+TimeoutStartSec=2min
+END
+  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-watch.timer" <<END
+[Unit]
+Description=Control Plane monitoring timer on ${HOST}
+
+[Timer]
+OnCalendar=minutely
+AccuracySec=10s
+
+[Install]
+WantedBy=timers.target
+END
+  # Change: systemctl daemon-reload
+  run systemctl daemon-reload
+  # Change: systemctl enable --now ${name}-watch.timer (every minute, it writes plan.prom for node_exporter)
+  run systemctl enable --now "${name}-watch.timer"
+}
+
+# It looks for node_exporter on every run, so that the two can be installed in either order.
+write_watch_runner() {
+  local path="$1"
+  run write_file "${path}" <<'END'
+# Writes metrics for node_exporter. Without node_exporter, the unit fails unless watch.sh reports OK.
+watch="${0%/*}/before/watch.sh"
+for directory in /var/lib/prometheus/node-exporter /var/lib/node_exporter{/textfile_collector,}; do
+  if [[ ! -d "${directory}" ]]; then continue; fi
+  metrics=$(bash "${watch}" --metrics) || { echo "${metrics}" && exit 1; }
+  install -m 644 /dev/stdin "${directory}/plan.new" <<<"${metrics}" && mv -fT "${directory}"/plan.{new,prom}
+  exit
+done
+exec bash "${watch}"
+END
+}
+
+remove_watch_timer() {
+  local name="$1"
+  # Change: systemctl disable --now ${name}-watch.timer
+  if [[ -e "/etc/systemd/system/${name}-watch.timer" ]]; then run systemctl disable --now "${name}-watch.timer"; fi
+  # Change: rm /etc/systemd/system/${name}-watch.{service,timer}
+  run rm -f -- "/etc/systemd/system/${name}-watch."{service,timer}
+}
 
 # ---- runtime: the same in every script
 

@@ -22,10 +22,10 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   create_backup:
-#    1265   etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)
+#    2039   etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)
 #   restore_rehearsed_backup:
-#    1884   etcdutl snapshot restore $RUN_DIR/snapshot.db --data-dir $RUN_DIR/copy ...
-#    1889   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on loopback only)
+#    2442   etcdutl snapshot restore $RUN_DIR/snapshot.db --data-dir $RUN_DIR/copy ...
+#    2447   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on loopback only)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -101,112 +101,6 @@ apply() {
 
 # ---- functions
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
-require_credentials() {
-  local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# Requires certificates that the CA signed, that are valid now and match their keys.
-require_valid_certificates() {
-  local directory="$1"
-  local name verdict certified_key public_key
-  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
-  for name in etcd-user etcd-server; do
-    if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
-      die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
-    fi
-    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
-    public_key=$(openssl pkey -pubout -in "${directory}/${name}.key" 2>/dev/null) || public_key='unreadable'
-    if [[ "${public_key}" != "${certified_key}" ]]; then
-      die 78 "${name}.key does not match ${name}.crt" "${restore}"
-    fi
-  done
-}
-
-require_certified_address() {
-  local directory="$1"
-  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
-  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
-    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
-      "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
-  fi
-}
-
-# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
-get_ca_fingerprint() {
-  local certificate="$1"
-  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
-}
-
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -270,126 +164,6 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-etcdctl_within() {
-  local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
-get_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
-
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
-# loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
-start_temporary_etcd() {
-  local directory="$1" listen_url="$2" client_url="$3"
-  local certificates="${ETCDCTL_CACERT%/*}" megabytes
-  local -a arguments=(
-    --data-dir "${directory}" --name "${HOST}" "${@:4}"
-    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
-    --listen-peer-urls 'https://127.0.0.1:32380'
-    --trusted-ca-file "${certificates}/ca.crt"
-    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
-    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
-    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
-    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
-    --heartbeat-interval 20 --election-timeout 200
-  )
-  megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
-  debug "run: etcd ${arguments[*]}"
-  etcd "${arguments[@]}" >"${RUN_DIR}/etcd.log" 2>&1 &
-  ETCD_PID="$!"
-  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
-  export ETCDCTL_ENDPOINTS="${client_url}"
-  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${RUN_DIR}/etcd.log" \
-    'ready|exited|denied' probe_temporary_etcd
-  if [[ "${LAST_STATE}" == 'denied' ]]; then
-    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
-      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
-  fi
-  [[ "${LAST_STATE}" == 'ready' ]]
-}
-
-probe_temporary_etcd() {
-  local error
-  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
-    echo exited
-  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
-    echo starting
-  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
-    echo ready
-  elif is_login_denied "${error}"; then
-    echo denied
-  else
-    debug "${error}"
-    echo unknown
-  fi
-}
-
-# etcdctl has no exit status for this.
-is_login_denied() {
-  local error="$1"
-  [[ "${error}" == *'authentication failed'* ]]
-}
-
-# Prints the first fatal error in the log of the temporary etcd, if there is one.
-get_etcd_failure() {
-  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
-    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${RUN_DIR}/etcd.log"
-}
-
-# etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.
-stop_temporary_etcd() {
-  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
-  kill -KILL "${ETCD_PID}" || true
-  wait "${ETCD_PID}" || true
-  ETCD_PID=''
-} 2>/dev/null
-
-require_free_loopback_ports() {
-  local taken
-  taken=$(get_listening 3 127.0.0.1:32379 127.0.0.1:32380)
-  if [[ -n "${taken}" ]]; then
-    die 75 "the temporary etcd needs ${taken}, where another process is listening" \
-      'stop that process (ss -ltnp lists it), then run this script again'
-  fi
-}
-
-# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
-# earlier restore had, even on a rebuilt machine.
-restore_snapshot() {
-  local file="$1" directory="$2"
-  local size cluster_token
-  local -a options=("${@:3}")
-  cluster_token="${PLAN}.$(openssl rand -hex 6)"
-  size=$(stat -L -c %s -- "${file}")
-  # A raw copy of member/snap/db has no checksum.
-  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
-  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
-    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
-    --initial-cluster-token "${cluster_token}" "${options[@]}"
-}
-
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -406,56 +180,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
 }
 
 # Prints the IP addresses of a host name or address.
@@ -511,105 +235,6 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -691,133 +316,6 @@ die() {
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
 }
-
-# A server that this bundle does not know cannot be probed, fenced or kept stopped.
-require_known_server() {
-  local name="$1"
-  if ! is_one_of "${name}" "${SERVERS[@]}"; then
-    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add it to the inventory and compile again'
-  fi
-}
-
-# Succeeds if a certificate is valid for a host name or an IP address.
-covers_address() {
-  local certificate="$1" address="$2"
-  local verdict check='-checkhost'
-  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
-  # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
-  [[ "${verdict}" == *'does match'* ]]
-}
-
-# Only the operator's own PKI can sign the API's certificate. Which of the files that is does not matter.
-require_relocated_api_certificate() {
-  local paths="$1"
-  local path file outdated=''
-  while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then continue; fi
-    file=$(locate_file "${path}")
-    if covers_address "${file}" "${ADDRESS}"; then return 0; fi
-    if covers_address "${file}" "${FORMER_ADDRESS_OF["${HOST}"]}"; then outdated="${path}"; fi
-  done <<<"${paths}"
-  if [[ -n "${outdated}" ]]; then
-    die 78 "the API certificate ${outdated} does not cover ${ADDRESS}" \
-      "install one that does as ${outdated}, then run this script again"
-  fi
-}
-
-# The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
-require_recoverable_host() {
-  local directory="${1:-${DATA_DIR}}"
-  local version
-  require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
-  require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
-  require_valid_certificates "${directory}/certificates"
-  # Phase 3 signs a certificate for a new address.
-  if ! is_relocating; then require_certified_address "${directory}/certificates"; fi
-  require_valid_api_certificates
-  require_renamable_data
-  require_free_loopback_ports
-  require_service_as_planned
-  if [[ -e "${SCRATCH}/backup/running.json" ]]; then
-    version=$(get_installed_version)
-    require_version_of_backup 'this machine' "${version}"
-  fi
-}
-
-# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. An archive of this host also supplies the
-# credentials, because those are certain to match its snapshot.
-load_backup() {
-  local directory="${SCRATCH}/backup"
-  local summary backup_host backup_ca own_ca
-  require_etcd_tools 'etcdutl'
-  mkdir -- "${directory}"
-  open_backup "${BACKUP_FILE}" "${directory}"
-  summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
-  read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
-  BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
-
-  if own_ca=$(get_ca_fingerprint certificates/ca.crt 2>/dev/null) && [[ "${own_ca}" != "${backup_ca}" ]]; then
-    die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
-  fi
-  if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
-    CREDENTIALS_DIR="${directory}" ARCHIVE_DIR="${directory}"
-  elif [[ ! -e generated.config.json ]]; then
-    die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
-      "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
-  fi
-}
-
-# Requires room for the snapshot and the restored data, which can be many times the size of a compressed backup.
-require_room_to_restore() {
-  local file_size snapshot_size
-  file_size=$(stat -L -c %s -- "${BACKUP_FILE}")
-  snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
-  require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
-}
-
-require_local_data() {
-  local fingerprint
-  if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi
-  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
-  if ! grep -aqsF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
-    die_with_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
-  fi
-  require_free_space etcd 3 # a copy, the snapshot and the restored data
-}
-
-# Exits because this host's data cannot be used, and lists the other sources.
-die_with_backups() {
-  local problem="$1"
-  local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
-  backups=$(list_backups)
-  # Without its log, the database lacks at most the last few changes, so it is usually newer than any backup.
-  if database_revision=$(get_intact_database_revision); then
-    info "Database file: revision ${database_revision}, intact: ${database}"
-    revision="${backups%%$'\t'*}"
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then printf -v best '%q' "${database}"; fi
-  fi
-  while IFS=$'\t' read -r revision created path; do
-    if [[ -z "${path}" ]]; then continue; fi
-    age=$(get_age "${created}")
-    info "Backup: revision ${revision}, age ${age}: ${path}"
-    if [[ -z "${best}" ]]; then printf -v best '%q' "${path}"; fi
-  done <<<"${backups}"
-  if [[ -n "${BACKUP_FILE:-}" ]]; then
-    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
-  fi
-  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
-  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best:-FILE}"
-}
-
-# Prints the revision of this host's database file, or fails unless it is idle, consistent and of this cluster.
-get_intact_database_revision() {
-  local database='etcd/member/snap/db' fingerprint
-  [[ -f "${database}" ]] && flock --shared --nonblock "${database}" true || return
-  fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
-  get_snapshot_facts "${database}" | jq -ne --arg ca "${fingerprint}" 'input | select(.ca == $ca).revision'
-} 2>/dev/null
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -970,6 +468,598 @@ require_gnu_tar() {
     die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
   fi
   require_version 1.29 tar --version
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# Succeeds if a certificate is valid for a host name or an IP address.
+covers_address() {
+  local certificate="$1" address="$2"
+  local verdict check='-checkhost'
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
+  [[ "${verdict}" == *'does match'* ]]
+}
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
+# loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
+start_temporary_etcd() {
+  local directory="$1" listen_url="$2" client_url="$3"
+  local certificates="${ETCDCTL_CACERT%/*}" megabytes
+  local -a arguments=(
+    --data-dir "${directory}" --name "${HOST}" "${@:4}"
+    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
+    --listen-peer-urls 'https://127.0.0.1:32380'
+    --trusted-ca-file "${certificates}/ca.crt"
+    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
+    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
+    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
+    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
+    --heartbeat-interval 20 --election-timeout 200
+  )
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
+  debug "run: etcd ${arguments[*]}"
+  etcd "${arguments[@]}" >"${RUN_DIR}/etcd.log" 2>&1 &
+  ETCD_PID="$!"
+  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
+  export ETCDCTL_ENDPOINTS="${client_url}"
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${RUN_DIR}/etcd.log" \
+    'ready|exited|denied' probe_temporary_etcd
+  if [[ "${LAST_STATE}" == 'denied' ]]; then
+    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
+      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
+  fi
+  [[ "${LAST_STATE}" == 'ready' ]]
+}
+
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    debug "${error}"
+    echo unknown
+  fi
+}
+
+# etcdctl has no exit status for this.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Prints the first fatal error in the log of the temporary etcd, if there is one.
+get_etcd_failure() {
+  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${RUN_DIR}/etcd.log"
+}
+
+# etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.
+stop_temporary_etcd() {
+  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
+  kill -KILL "${ETCD_PID}" || true
+  wait "${ETCD_PID}" || true
+  ETCD_PID=''
+} 2>/dev/null
+
+require_free_loopback_ports() {
+  local taken
+  taken=$(get_listening 3 127.0.0.1:32379 127.0.0.1:32380)
+  if [[ -n "${taken}" ]]; then
+    die 75 "the temporary etcd needs ${taken}, where another process is listening" \
+      'stop that process (ss -ltnp lists it), then run this script again'
+  fi
+}
+
+# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
+# earlier restore had, even on a rebuilt machine.
+restore_snapshot() {
+  local file="$1" directory="$2"
+  local size cluster_token
+  local -a options=("${@:3}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)"
+  size=$(stat -L -c %s -- "${file}")
+  # A raw copy of member/snap/db has no checksum.
+  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
+  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
+    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
+    --initial-cluster-token "${cluster_token}" "${options[@]}"
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
+filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
+
+# Prints the paths of the API's TLS files in a Control Plane configuration file.
+list_configured_files() {
+  local config="$1"
+  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires certificates that the CA signed, that are valid now and match their keys.
+require_valid_certificates() {
+  local directory="$1"
+  local name verdict certified_key public_key
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  for name in etcd-user etcd-server; do
+    if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
+      die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
+    fi
+    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
+    public_key=$(openssl pkey -pubout -in "${directory}/${name}.key" 2>/dev/null) || public_key='unreadable'
+    if [[ "${public_key}" != "${certified_key}" ]]; then
+      die 78 "${name}.key does not match ${name}.crt" "${restore}"
+    fi
+  done
+}
+
+require_certified_address() {
+  local directory="$1"
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
+    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
+      "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
+  fi
+}
+
+# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
+get_ca_fingerprint() {
+  local certificate="$1"
+  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
+inspect_own_container() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
+}
+
+# Prints where the API's TLS files are on this host.
+list_tls_files() {
+  local container mounts config
+  container=$(inspect_own_container) || return
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  config=$(get_config_path "${container}")
+  {
+    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
+    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
+  } | map_container_paths "${mounts}"
+}
+
+# Prints the version that this host's service runs, or nothing if it has no container.
+get_installed_version() {
+  local image
+  image=$(get_latest_container | jq -r '.Config.Image // empty')
+  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
+}
+
+# Prints the tag of an image reference.
+get_image_tag() {
+  local name="${1%@*}"
+  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
+require_service_as_planned() {
+  local container sources environment config
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then return; fi
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if ! has_data_dir_among "${sources}"; then
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+has_data_dir_among() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}")
+  while IFS= read -r source; do
+    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# A server that this bundle does not know cannot be probed, fenced or kept stopped.
+require_known_server() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory and compile again'
+  fi
 }
 
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
@@ -1195,200 +1285,9 @@ extract_snapshot() {
   fi
 }
 
-# Points etcdctl at this host's member. Without a leader, nobody can log in to it.
-require_live_etcd() {
-  export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
-  if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
-    die 75 "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
-      'run triage.sh; once the cluster is healthy, run this script again'
-  fi
-}
-
-# A backup briefly needs room for two copies of the database. It never takes the room that a recovery would need.
-require_backup_space() {
-  local directory="${DATA_DIR}/plan-recovery/snapshots"
-  local devices size available
-  if [[ -L "${directory}" && ! -d "${directory}" ]] \
-    || { findmnt --fstab --mountpoint "${directory}" && ! mountpoint "${directory}"; } >/dev/null 2>&1; then
-    die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
-  fi
-  directory=$(get_existing_parent "${directory}")
-  devices=$(stat -L -c %d -- . "${directory}" | sort -u | wc -l)
-  if ((devices == 1)); then
-    require_free_space etcd 5
-    return
-  fi
-  size=$(du -kL etcd/member/snap/db | cut -f 1)
-  available=$(df -k --output=avail "${directory}" | tail -n 1)
-  if ((available <= 2 * size)); then
-    die 78 "${directory} has ${available// /} KiB free, but $((2 * size)) KiB are needed" \
-      'free up space there, then run this script again'
-  fi
-}
-
-require_backup_disk() {
-  require_responding "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
-}
-
-# Keeps other backups and rehearsals out. On a host's very first backup, there is nothing to lock yet.
-lock_backups() {
-  if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi
-  exec {BACKUP_LOCK_FD}<plan-recovery
-  if ! flock --nonblock "${BACKUP_LOCK_FD}"; then
-    die 75 'another backup or rehearsal is running on this machine' 'wait for it, then run this script again'
-  fi
-}
-
-# A share or a transfer can hang at any moment, and must not keep a recovery waiting.
-admit_recovery() {
-  lock_backups
-  flock --unlock "${LOCK_FD}"
-}
-
-remove_partial_backup() {
-  if [[ -n "${STAGING_DIR}" ]]; then run rm -rf -- "${STAGING_DIR:?}"; fi
-}
-
-# Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
-# does not: an incomplete backup is better than none.
-create_backup() {
-  local trailer_check
-  admit_recovery
-  STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
-  EXIT_HOOKS+=(remove_partial_backup)
-  remove_partial_backup
-  require_backup_space
-  run mkdir -p -- "${STAGING_DIR}" "${SCRATCH}/contents"
-  collect_configuration "${SCRATCH}/contents" "$@"
-
-  # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
-  # Change: etcdctl snapshot save <file> (for a new archive in plan-recovery/snapshots)
-  run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
-    --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
-  has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
-  trailer_check="$!"
-  write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
-  wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
-  pack_archive "${SCRATCH}/contents"
-  run rm -f -- "${STAGING_DIR}/snapshot.db"
-  run sync -- "${STAGING_DIR}/archive.tar" || reject_new_backup 'it could not be flushed to disk'
-
-  BACKUP_FILE=$(get_next_archive_path)
-  run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
-  run sync -- "${BACKUP_FILE%/*}"
-  record_backup "${SCRATCH}/contents/manifest.json"
-  remove_partial_backup
-  info "Saved: ${BACKUP_FILE}"
-}
-
-reject_new_backup() {
+fail_rehearsal() {
   local problem="$1"
-  die 1 "the new backup failed verification and was discarded: ${problem}" \
-    'run this script again; if it fails again, check dmesg for disk errors and run triage.sh'
-}
-
-note_missing() {
-  local item="$1"
-  MISSING+="${MISSING:+; }${item}"
-}
-
-# Copies everything except the snapshot into a directory.
-collect_configuration() {
-  local directory="$1"
-  local size
-  run cp -RLp -- certificates generated.config.json "${directory}/"
-  collect_files "${directory}" "${@:2}"
-  collect_service_files "${directory}"
-  describe_control_plane >"${directory}/running.json"
-  size=$(du -sk -- "${directory}" | cut -f 1)
-  if ((size > 8192)); then # see read_archive_head
-    die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
-      'remove the large files from before.files or certificates/'
-  fi
-}
-
-# Prints what is really running, which the inventory only claims to describe.
-describe_control_plane() {
-  local version tls_files service etcd_version
-  version=$(get_api_version "${API_URL}")
-  tls_files=$(list_tls_files 2>/dev/null) || tls_files=''
-  service=$(describe_service)
-  etcd_version=$(get_tool_version etcdutl version)
-  jq --arg version "${version}" --arg tls_files "${tls_files}" --arg etcd "${etcd_version}" \
-    '{$version, tlsFiles: ($tls_files / "\n")} + . | .tools += {$etcd}' <<<"${service}"
-}
-
-collect_files() {
-  local directory="$1"
-  local path target
-  for path in "${@:2}"; do
-    if [[ "${path}" == /* && -f "${path}" ]]; then
-      target=$(realpath --no-symlinks -- "${path}")
-      if [[ -e "${directory}/files${target}" ]]; then continue; fi
-      run install -D -m 600 -- "${path}" "${directory}/files${target}"
-    elif [[ -n "${path}" ]]; then
-      note_missing "${path}"
-    fi
-  done
-}
-
-# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
-filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
-
-# Prints the paths of the API's TLS files in a Control Plane configuration file.
-list_configured_files() {
-  local config="$1"
-  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
-}
-
-# Describes the snapshot and the files in a directory, in manifest.json there.
-write_manifest() {
-  local directory="$1" snapshot="$2"
-  local hashing created voters facts snapshot_ca own_ca checksums
-  created=$(date +%s)
-  hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
-  hashing="$!"
-  voters=$(get_voters)
-  facts=$(get_snapshot_facts "${snapshot}") || reject_new_backup 'etcdutl cannot read the snapshot'
-  wait "${hashing}"
-  snapshot_ca=$(jq -r .ca <<<"${facts}")
-  own_ca=$(get_ca_fingerprint "${directory}/certificates/ca.crt")
-  [[ "${snapshot_ca}" == "${own_ca}" ]] \
-    || reject_new_backup 'the snapshot and certificates/ belong to different clusters'
-
-  checksums=$(cd -- "${directory}" && find . -type f -printf '%P\0' | sort -z \
-    | xargs -0 sha256sum --zero | tr '\0' '\n')
-  checksums+=$'\n'"$(<"${SCRATCH}/snapshot.sha256")  snapshot.db"
-  jq -nR --arg cluster "${CLUSTER}" --arg host "${HOST}" --argjson created "${created}" --argjson facts "${facts}" \
-    --arg missing "${MISSING}" --arg voters "${voters}" \
-    '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
-      + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
-    <<<"${checksums}" >"${directory}/manifest.json"
-}
-
-get_next_archive_path() {
-  local newest timestamp sequence=1
-  newest=$(list_archives | sed -n 1p)
-  if [[ "${newest}" =~ ([0-9]+)\.tar$ ]]; then sequence=$((BASH_REMATCH[1] + 1)); fi
-  timestamp=$(date -u +%Y%m%dT%H%M%SZ)
-  printf '%s\n' "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-${timestamp}-${sequence}.tar"
-}
-
-# watch.sh reads this record.
-record_backup() {
-  local manifest="$1"
-  local record
-  record=$(jq -r --arg file "${BACKUP_FILE}" '"time \(.created)", "file \($file)", "revision \(.revision)",
-    "complete \(if .missing == "" then "yes" else "no" end)"' "${manifest}")
-  run write_file plan-recovery/backup <<<"${record}"
-}
-
-require_complete_backup() {
-  local missing="$1"
-  if [[ -n "${missing}" ]]; then
-    die 1 "${BACKUP_FILE} is incomplete. Missing: ${missing}" \
-      "supply what is missing or correct the inventory, then run: bash before/snapshot-on-${HOST}.sh --apply"
-  fi
+  die 78 "${BACKUP_FILE} ${problem}" "run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
 }
 
 # Prints archive, snapshot, or the program that decodes the file.
@@ -1493,173 +1392,6 @@ stream_snapshot() {
   fi
 }
 
-# Prints the table, and records its figures for watch.sh.
-report_exposure() {
-  local rows line
-  rows=$(list_exposure)
-  jq -r '"\(.kind) \(.name) \(.readOnly.count) \(.lastCopy.count) \(.offHost) \(.age // "unknown")"' <<<"${rows}" \
-    | run write_file plan-recovery/exposure
-  format_exposure <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
-}
-
-# Prints a JSON object for each quorum and each database: kind, name, readOnly and lastCopy (each the smallest
-# loss that has this effect, as a count and in words), offHost (yes, no or unknown), and the age of the newest backup.
-list_exposure() {
-  local hosts down voters key
-  if ! hosts=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -nc 'input.hosts' 2>/dev/null); then
-    die 75 "the API at ${API_URL} does not list the hosts" 'run this script again'
-  fi
-  down=$(jq -c 'map(select(.status.state == "unreachable").id)' <<<"${hosts}")
-  voters=$(get_known_voters "${PEER_URL}" | jq -Rc 'split(",")')
-  describe_quorum 'etcd' | assess_losses "${down}" "${voters}"
-  assess_orchestrator_losses "${down}" "${hosts}"
-  for key in ${LIVE_KEYS}; do
-    if [[ "${key}" == /databases/* ]]; then describe_database "${key##*/}" | assess_losses "${down}" "${voters}"; fi
-  done
-}
-
-# Adds readOnly and lastCopy to a row, given JSON lists of the hosts that are down and of the voters.
-# A database is read-only once none of its nodes has a primary. A node of one instance keeps writing without etcd, and
-# one with replicas does not. So it takes either every instance, or the single instances and etcd's quorum.
-assess_losses() {
-  local down="$1" voters="$2"
-  jq -c --argjson down "${down}" --argjson voters "${voters}" '
-    def loss($hosts; $more; $among): ([$more, 0] | max) as $more | {
-      count: (($hosts | length) + $more),
-      words: ([($hosts | select(length > 0) | join(", ")),
-        ($among | select($more > 0) | if $more < length then "any \($more) of " else "" end + join(", "))]
-        | if length == 0 then "already" else join(" and ") end)};
-    def quorum_loss($also): ($voters - $down - $also | sort) as $rest
-      | loss($also; ($rest | length) - ($voters | length / 2 | floor); $rest);
-    if .kind == "quorum" then .readOnly = quorum_loss([]) | .lastCopy = loss($voters - $down | sort; 0; [])
-    else
-      .lastCopy = loss(([.nodes[][]] | unique) - $down; 0; [])
-      | quorum_loss(([.nodes[] | select(length == 1)[]] | unique) - $down) as $without_etcd
-      | .readOnly = if $without_etcd.count < .lastCopy.count then $without_etcd else .lastCopy end
-    end'
-}
-
-# Prints the row of a quorum. Its backup is the off-host copy of the archive.
-describe_quorum() {
-  local name="$1"
-  local copied now off_host='no' age='"none"'
-  if copied=$(sed -n 's/^time \([0-9]\+\)$/\1/p' plan-recovery/off-host-copy 2>/dev/null) && [[ -n "${copied}" ]]; then
-    now=$(date +%s)
-    off_host='yes' age=$((now - copied))
-  fi
-  printf '{"kind": "quorum", "name": "%s", "offHost": "%s", "age": %s}\n' "${name}" "${off_host}" "${age}"
-}
-
-# Prints the row of a database, with the hosts of each of its nodes.
-describe_database() {
-  local database="$1"
-  local entry repository age='none'
-  if ! entry=$(api_request 15 -f "${API_URL}/v1/databases/${database}" \
-    | jq -nce 'input | select(.spec.nodes)' 2>/dev/null); then
-    warn "database ${database} is missing from the table, because the API at ${API_URL} does not describe it"
-    return
-  fi
-  repository=$(find_off_host_repository "${entry}")
-  if [[ "${repository}" != 'no' ]]; then age=$(get_backup_age "${entry}" "${repository}"); fi
-  jq -c --arg off_host "${repository%% *}" --arg age "${age}" '{kind: "database", name: .id, offHost: $off_host,
-    age: ($age | tonumber? // $age), nodes: [.instances // [] | group_by(.node_name)[] | map(.host_id)]}' <<<"${entry}"
-}
-
-# Prints NODE, the number that pgBackRest gives the repository, whether this host has an instance of the node, and the
-# repository's endpoint or its path on the host.
-list_repositories() {
-  local entry="$1"
-  jq -r --arg host "${HOST}" '.spec as $spec | $spec.nodes[] as $node
-    | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
-    | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
-    | (if .type | IN("posix", "cifs") | not then
-         "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
-       else (.base_path // "/") as $path
-         | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
-         | max_by(.destination_path | length)
-         | if . == null then $path else .host_path + $path[(.destination_path | length):] end
-       end) as $place
-    | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' <<<"${entry}"
-}
-
-# Prints "yes NODE NUMBER" for a repository that outlives the database's hosts, preferably of a node that runs here;
-# otherwise "no", or "unknown" if only other hosts can see what kind of file system holds it.
-find_off_host_repository() {
-  local entry="$1"
-  local repositories hosts node number is_local place server result='no' has_seen_path=''
-  repositories=$(list_repositories "${entry}" | sort -s -k 3,3r)
-  hosts=$(jq -r '[.spec.nodes[].host_ids[]] | unique | join(" ")' <<<"${entry}")
-  while read -r node number is_local place; do
-    if [[ "${place}" == //* ]]; then
-      server=$(get_address_in "${place}")
-    elif [[ -z "${place}" ]] || is_listed "${place}" "${has_seen_path}"; then
-      continue
-    elif [[ "${is_local}" != 'true' ]] || ! is_responding "${place}"; then
-      result='unknown'
-      continue
-    elif ! server=$(get_file_server "${place}"); then
-      has_seen_path+=" ${place}"
-      continue
-    fi
-    if ! is_address_of_hosts "${server}" "${hosts}"; then
-      echo "yes ${node} ${number}"
-      return
-    fi
-  done <<<"${repositories}"
-  echo "${result}"
-}
-
-is_address_of_hosts() {
-  local address="$1" hosts="$2"
-  local host
-  for host in ${hosts}; do
-    if is_listed "${address}" "localhost 127.0.0.1 ${host} ${ADDRESSES_OF["${host}"]:-}"; then return 0; fi
-  done
-  return 1
-}
-
-# Prints the age in seconds of a database's newest backup, or none, or unknown. pgBackRest itself is asked about a
-# node that runs here. For the other nodes, only the Control Plane's record of its backup tasks can be reached.
-get_backup_age() {
-  local entry="$1" repository="$2"
-  local database node number instance finished='' asked='' tasks now
-  read -r _ node number <<<"${repository}"
-  database=$(jq -r .id <<<"${entry}")
-  instance=$(jq -r --arg host "${HOST}" --arg node "${node}" \
-    '.instances[]? | select(.host_id == $host and .node_name == $node).id' <<<"${entry}")
-  if [[ -n "${instance}" ]]; then
-    # pgBackRest exits with 0 even if it cannot read the repository. Status 2 means that it has no backup.
-    if ! finished=$(get_repository_info "${instance}" "${number}" 2>/dev/null | jq -nr 'input[0]
-      | if .status.code | IN(0, 1, 2) then [.backup[]?.timestamp.stop] | max // "" else error end' 2>/dev/null); then
-      echo unknown
-      return
-    fi
-    asked="${node}"
-  fi
-  if [[ -z "${finished}" ]]; then
-    if ! tasks=$(api_request 15 -f "${API_URL}/v1/databases/${database}/tasks?sort_order=desc&limit=1000"); then
-      echo unknown
-      return
-    fi
-    finished=$(jq -r --arg asked "${asked}" '[.tasks[]? | select(.type == "node_backup" and .status == "completed"
-      and .node_name != $asked).completed_at] | max // empty' <<<"${tasks}")
-    if [[ -n "${finished}" ]]; then finished=$(date -d "${finished}" +%s); fi
-  fi
-  now=$(date +%s)
-  if [[ -z "${finished}" ]]; then echo none; else echo "$((now - finished))"; fi
-}
-
-format_exposure() {
-  jq -rs '
-    def age: if . == "none" then "no backup yet" elif type != "number" then "age unknown"
-      elif . < 7200 then "\(. / 60 | floor) min old" elif . < 172800 then "\(. / 3600 | floor) h old"
-      else "\(. / 86400 | floor) days old" end;
-    [["", "READ-ONLY AFTER LOSING", "LAST COPY LOST WITH", "BACKUP OFF THOSE HOSTS"],
-     (.[] | [.name, .readOnly.words, .lastCopy.words, if .offHost == "no" then "NONE" else "\(.offHost), \(.age | age)" end])]
-    | (transpose | map(map(length) | max)) as $widths
-    | .[] | [to_entries[] | .value + " " * ($widths[.key] + 2 - (.value | length))] | add | sub(" +$"; "")'
-}
-
 is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
 
 # Prints where a file can be read before anything is installed, or fails.
@@ -1720,6 +1452,22 @@ has_expired_certificate() {
   ! openssl x509 -noout -checkend 0 -in "${file}" >/dev/null
 }
 
+# Only the operator's own PKI can sign the API's certificate. Which of the files that is does not matter.
+require_relocated_api_certificate() {
+  local paths="$1"
+  local path file outdated=''
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then continue; fi
+    file=$(locate_file "${path}")
+    if covers_address "${file}" "${ADDRESS}"; then return 0; fi
+    if covers_address "${file}" "${FORMER_ADDRESS_OF["${HOST}"]}"; then outdated="${path}"; fi
+  done <<<"${paths}"
+  if [[ -n "${outdated}" ]]; then
+    die 78 "the API certificate ${outdated} does not cover ${ADDRESS}" \
+      "install one that does as ${outdated}, then run this script again"
+  fi
+}
+
 # Prints the server of the network file system that holds a path, or fails if the path is on a local disk.
 get_file_server() {
   local path="$1"
@@ -1741,193 +1489,6 @@ get_address_in() {
   location="${location%%/*}"
   location="${location#*@}"
   if [[ "${location}" =~ ^\[(.*)\] ]]; then echo "${BASH_REMATCH[1]}"; else echo "${location%%:*}"; fi
-}
-
-pack_archive() {
-  local directory="$1"
-  local archive="${STAGING_DIR}/archive.tar"
-  local -a copied=()
-  if ! pack_in_place "${directory}"; then
-    copied=(snapshot.db)
-    run call_tar --create "${archive}" "${directory}" "${copied[@]}"
-  fi
-  if ! run call_tar --compare "${archive}" "${directory}" "${copied[@]}"; then
-    reject_new_backup 'the archive differs from the files that were put in it'
-  fi
-}
-
-# Calls tar on an archive with the manifest in a directory, the files that it lists, and the named staged files.
-call_tar() {
-  local operation="$1" archive="$2" directory="$3"
-  local listing
-  local -a names
-  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
-  mapfile -t names <<<"${listing}"
-  if (($# > 3)); then names+=(-C "${STAGING_DIR}" "${@:4}"); fi
-  # The ustar format cannot hold a file of 8 GiB.
-  tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${archive}" \
-    -C "${directory}" manifest.json manifest.sha256 "${names[@]}"
-}
-
-# Writes all of the archive that precedes the snapshot's data to a file.
-write_archive_head() {
-  local directory="$1" target="$2"
-  local block
-  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
-  # Both calls of tar fail, because the archive is cut off.
-  call_tar --create - "${directory}" snapshot.db | head -c 9M >"${target}" || true
-  block=$(tar --list --block-number --file "${target}" | sed -n 's/^block \([0-9]*\): snapshot\.db$/\1/p') || true
-  [[ -n "${block}" ]] && truncate --size "$(((block + 1) * 512))" -- "${target}"
-} 2>/dev/null
-
-# ext4 and XFS can insert whole blocks at the start of a file, which turns the snapshot into the archive without
-# writing it a second time. Elsewhere this fails, and leaves the snapshot as it is.
-pack_in_place() {
-  local directory="$1"
-  local head="${SCRATCH}/head.tar" snapshot="${STAGING_DIR}/snapshot.db" block=4096 record=81920 length size
-  write_archive_head "${directory}" "${head}" || return
-  length=$(stat -c %s -- "${head}")
-  printf '%*s' "$(((block - length % block) % block))" '' >>"${directory}/manifest.json" # JSON ignores white space
-  write_archive_head "${directory}" "${head}" || return
-  length=$(stat -c %s -- "${head}")
-  run fallocate --insert-range --offset 0 --length "${length}" -- "${snapshot}" || return
-
-  # A tar file ends with at least two blocks of zeros, and on a record boundary.
-  size=$(stat -c %s -- "${snapshot}")
-  if ! run dd "if=${head}" "of=${snapshot}" bs=1M conv=notrunc \
-    || ! run truncate --size "$((((size + 1536) / record + 1) * record))" -- "${snapshot}" \
-    || ! run mv -T -- "${snapshot}" "${STAGING_DIR}/archive.tar"; then
-    reject_new_backup "it could not be written: $(<"${SCRATCH}/output")"
-  fi
-}
-
-# From here on, any failure is recorded. Otherwise watch.sh would keep reporting the last success.
-begin_rehearsal() {
-  lock_backups
-  RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_FILE='' BACKUP_REVISION=0 RESTORE_SECONDS=0
-  if ! is_dry_run; then EXIT_HOOKS+=(end_rehearsal); fi
-  require_backup_disk
-  BACKUP_FILE=$(list_archives | sed -n 1p)
-}
-
-# After a failure, the log of the temporary etcd stays.
-end_rehearsal() {
-  local now
-  if [[ ! -d plan-recovery ]]; then return; fi
-  remove_rehearsal_data
-  now=$(date +%s)
-  printf '%s\n' "time ${now}" "result ${REHEARSAL_RESULT}" "snapshot ${BACKUP_FILE}" "revision ${BACKUP_REVISION}" \
-    "seconds ${RESTORE_SECONDS}" | run write_file plan-recovery/rehearsal
-}
-
-remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapshot.db"; }
-
-fail_rehearsal() {
-  local problem="$1"
-  die 78 "${BACKUP_FILE} ${problem}" "run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
-}
-
-require_known_voters() {
-  local voters voter
-  if ! voters=$(get_known_voters "${PEER_URL}"); then
-    die 75 "${PEER_URL} does not list the etcd members" \
-      'check the peer port in the inventory, then run this script again'
-  fi
-  for voter in ${voters//,/ }; do
-    if [[ "${voter}" != '(unstarted)' ]]; then require_known_server "${voter}"; fi
-  done
-}
-
-get_current_revision() { etcdctl_timed get -w json plan-recovery | jq -e .header.revision; }
-
-# Sets LIVE_KEYS to the etcd keys of the hosts and databases that the API lists.
-load_live_keys() {
-  local kind
-  LIVE_KEYS=''
-  for kind in hosts databases; do
-    if ! LIVE_KEYS+=" $(api_request 15 -f "${API_URL}/v1/${kind}" \
-      | jq -nr --arg kind "${kind}" 'input | .[$kind] // [] | "/\($kind)/\(.[].id)"' 2>/dev/null)"; then
-      die 75 "the API at ${API_URL} does not list the ${kind}" \
-        'run triage.sh; once the cluster is healthy, run this script again'
-    fi
-  done
-}
-
-# Runs phase 1's checks as on a new machine that has only the archive. From here on, etcd and etcdctl use only
-# the archive's credentials.
-verify_rehearsed_backup() {
-  local missing voter
-  admit_recovery
-  run renice -n 10 -p "$$" || true
-  run ionice -c 3 -p "$$" || true
-  LIVE_REVISION=$(get_current_revision)
-  SOURCE='backup' CREDENTIALS_DIR='' NEW_MACHINE='yes'
-  load_backup
-  if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
-  for voter in ${BACKUP_VOTERS}; do
-    if ! is_one_of "${voter}" "${SERVERS[@]}"; then fail_rehearsal "lists the unknown server ${voter}"; fi
-  done
-  missing=$(jq -r .missing "${CREDENTIALS_DIR}/manifest.json")
-  require_complete_backup "${missing}"
-  require_service_in_backup "${CREDENTIALS_DIR}"
-  require_recoverable_host "${CREDENTIALS_DIR}"
-  require_room_to_restore
-}
-
-# The arguments are further options for etcdutl.
-restore_rehearsed_backup() {
-  local started failure
-  started=$(get_uptime)
-  remove_rehearsal_data
-  run mkdir -p -- "${RUN_DIR}"
-  run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${RUN_DIR}/snapshot.db"
-  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db --data-dir ${RUN_DIR}/copy ...
-  restore_snapshot "${RUN_DIR}/snapshot.db" "${RUN_DIR}/copy" "$@"
-  if ! flock --timeout 10 "${LOCK_FD}"; then # it would need the same ports
-    die 75 'a recovery script is running on this machine' 'wait for it, then run this script again'
-  fi
-  # Change: etcd --data-dir ${RUN_DIR}/copy ... --force-new-cluster ... (on loopback only)
-  if ! start_temporary_etcd "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; then
-    failure=$(get_etcd_failure)
-    die 78 "etcd does not start on the restored data: ${failure:-no error reported}" \
-      "read ${DATA_DIR}/${RUN_DIR}/etcd.log, correct the cause, then run this script again"
-  fi
-  RESTORE_SECONDS=$(($(get_uptime) - started))
-}
-
-compare_with_cluster() {
-  local voters root keys key
-  voters=$(get_voters)
-  if [[ "${voters}" != "${HOST}" ]]; then fail_rehearsal "restores with the voting members ${voters}"; fi
-  root=$(get_key_root)
-  keys=$(
-    etcdctl_timed get --prefix --keys-only "${root}/hosts/"
-    etcdctl_timed get --prefix --keys-only "${root}/databases/"
-  )
-  for key in ${LIVE_KEYS}; do
-    if ! is_listed "${root}${key}" "${keys}"; then fail_rehearsal "does not contain ${key}"; fi
-  done
-}
-
-# A backup that is a whole revision bump behind was taken before the last recovery.
-finish_rehearsal() {
-  local token_window="$1" revision_bump="$2"
-  local created now elapsed loss needs writes=$((LIVE_REVISION - BACKUP_REVISION))
-  stop_temporary_etcd
-  run rm -rf -- "${RUN_DIR:?}"
-  created=$(jq -r .created "${CREDENTIALS_DIR}/manifest.json")
-  now=$(date +%s)
-  if ((created > now)); then fail_rehearsal 'is dated in the future, so its age is unknown'; fi
-  if ((writes < 0)); then fail_rehearsal "has revision ${BACKUP_REVISION}, but the cluster is at ${LIVE_REVISION}"; fi
-  elapsed=$(get_age "${created}")
-  loss="${writes} writes from the last ${elapsed} would be lost"
-  if ((now - created >= 48 * 3600 || (revision_bump > 0 && writes >= revision_bump))); then
-    fail_rehearsal "is out of date: ${loss}"
-  fi
-  REHEARSAL_RESULT='passed' RESTORE_SECONDS=$((RESTORE_SECONDS + token_window))
-  info "This cluster could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
-  needs=$(get_recorded '[.image, (.tools | to_entries[] | select(.value != "") | "\(.key) \(.value)")] - [null] | join(", ")')
-  if [[ -n "${needs}" ]]; then info "Besides the bundle and the archive, a new machine needs: ${needs}"; fi
 }
 
 # Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
@@ -1985,296 +1546,6 @@ require_version_of_backup() {
   if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
 }
 
-# Converts the output of "docker service inspect" to a stack file. It fails for services that use secrets or configs,
-# which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
-render_stack_file() {
-  jq -r --arg stack "${STACK}" '
-    def quote: tojson | split("$") | join("$$");
-    def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
-    def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
-    def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
-    def volume: {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
-      + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
-      | with_entries(select(.value != null));
-    def service: .TaskTemplate.ContainerSpec as $container
-      | if ($container.Secrets + $container.Configs | length) > 0 then error("secrets or configs") else . end
-      | "  \(.Name | ltrimstr($stack + "_") | quote):",
-        (.Labels."com.docker.stack.image" // $container.Image | field("    "; "image")),
-        ($container
-          | (.Command | field("    "; "entrypoint")), (.Args | field("    "; "command")),
-            (.User | field("    "; "user")), (.Dir | field("    "; "working_dir")),
-            (.Hostname | field("    "; "hostname")), (.Labels | own_labels | field("    "; "labels")),
-            (.CapabilityAdd | field("    "; "cap_add")), (.CapabilityDrop | field("    "; "cap_drop")),
-            (.DNSConfig.Nameservers | field("    "; "dns")), (.DNSConfig.Search | field("    "; "dns_search")),
-            ([.Hosts[]? | split(" ") | "\(.[1:][]):\(.[0])"] | list("    "; "extra_hosts")),
-            (.Env | list("    "; "environment")), ([.Mounts[]? | volume] | list("    "; "volumes"))),
-        "    networks: [host]", "    deploy:", "      placement:",
-        (.TaskTemplate.Placement.Constraints // error("no placement") | list("        "; "constraints"));
-    "version: \"3.8\"", "services:", (.[].Spec | service),
-    "networks:", "  host:", "    name: host", "    external: true",
-    ([.[].Spec.TaskTemplate.ContainerSpec.Mounts[]? | select(.Type == "volume") | .Source | values | {(.): {name: .}}]
-      | add | field(""; "volumes"))'
-}
-
-# Prints a stack file for the services that are deployed now. Only a manager can do this.
-export_stack_file() {
-  local listing
-  local -a services
-  listing=$(docker_once service ls --quiet --filter "label=com.docker.stack.namespace=${STACK}") || return
-  if [[ -z "${listing}" ]]; then return 1; fi
-  mapfile -t services <<<"${listing}"
-  docker_once service inspect "${services[@]}" | render_stack_file
-}
-
-# Reads paths inside a container, and prints where its mounts put them on this host.
-map_container_paths() {
-  local mounts="$1"
-  jq -Rr --argjson mounts "${mounts}" '. as $path
-    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
-    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
-}
-
-# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
-inspect_own_container() {
-  local id
-  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
-}
-
-# Prints where the API's TLS files are on this host.
-list_tls_files() {
-  local container mounts config
-  container=$(inspect_own_container) || return
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  config=$(get_config_path "${container}")
-  {
-    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
-    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
-  } | map_container_paths "${mounts}"
-}
-
-# Prints the paths on this host that the container mounts, or that its variables name.
-list_container_paths() {
-  local container="$1"
-  local mounts
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  jq -r '.[] | select(.Type != "volume").Source' <<<"${mounts}"
-  jq -r '.Config.Env[]? | capture("^[^=]+=(?<path>/.*)").path' <<<"${container}" | map_container_paths "${mounts}"
-}
-
-# Prints the files on this host that the Control Plane's container needs in order to start. A large file is a program
-# rather than configuration.
-list_service_files() {
-  local container paths path
-  container=$(inspect_own_container) || return
-  get_config_path "${container}"
-  paths=$(list_container_paths "${container}")
-  while IFS= read -r path; do
-    if is_responding "${path}"; then find -L "${path}" -maxdepth 0 -type f -size -1025k || true; fi
-  done <<<"${paths}"
-  list_tls_files
-}
-
-# Prints the image, the variables and the mounted directories of the Control Plane's container, as JSON.
-describe_service() {
-  local container paths path docker_version
-  local -a directories=()
-  container=$(inspect_own_container 2>/dev/null) || container='{}'
-  docker_version=$(docker_once info --format '{{json .}}' 2>/dev/null | jq -r '.ServerVersion // ""') || true
-  paths=$(jq -r '.Mounts[]? | select(.Type != "volume" and .Destination != "/plan-recovery").Source' <<<"${container}")
-  while IFS= read -r path; do
-    if ! is_responding "${path}" || [[ -d "${path}" ]]; then directories+=("${path}"); fi
-  done <<<"${paths}"
-  jq --arg docker "${docker_version}" \
-    '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}}' \
-    --args "${directories[@]}" <<<"${container}"
-}
-
-# Prints the version that this host's service runs, or nothing if it has no container.
-get_installed_version() {
-  local image
-  image=$(get_latest_container | jq -r '.Config.Image // empty')
-  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
-}
-
-collect_service_files() {
-  local directory="$1"
-  local listing
-  local -a paths
-  if ! listing=$(list_service_files 2>/dev/null); then
-    note_missing "the files that ${SERVICE} uses (Docker cannot inspect its container)"
-  fi
-  mapfile -t paths <<<"${listing}"
-  collect_files "${directory}" "${paths[@]}"
-  collect_stack_file "${directory}/stack.yaml"
-  if [[ -s "${directory}/stack.yaml" ]]; then collect_stack_dependencies "${directory}"; fi
-}
-
-collect_stack_dependencies() {
-  local directory="$1"
-  local stack listing
-  local -a paths
-  stack=$(read_stack_file "${directory}/stack.yaml")
-  listing=$(list_stack_files "${stack}")
-  mapfile -t paths <<<"${listing}"
-  collect_files "${directory}" "${paths[@]}"
-  listing=$(list_external_objects "${stack}" | paste -sd ,)
-  if [[ -n "${listing}" ]]; then
-    note_missing "${listing//,/, } (external, so stored only in the Swarm: define it in the stack file)"
-  fi
-}
-
-# Takes the inventory's stack file, or else exports the running services. A worker can only use a file.
-collect_stack_file() {
-  local target="$1"
-  local exported expected
-  expected=$(get_stack_file)
-  if [[ -s "${STACK_FILE}" ]]; then
-    run cp -L -- "${STACK_FILE}" "${target}"
-  elif exported=$(export_stack_file 2>/dev/null); then
-    printf '%s\n' "${exported}" >"${target}"
-  elif [[ -s "${expected}" ]]; then
-    run cp -L -- "${expected}" "${target}"
-  elif docker_once info --format '{{json .}}' 2>/dev/null \
-    | jq -ne 'input.Swarm | .LocalNodeState == "active" and .ControlAvailable == false' >/dev/null 2>&1; then
-    warn "this backup has no stack file, because a Swarm worker cannot export one: copy yours to ${expected}"
-  else
-    note_missing "${expected} (stack ${STACK} could not be exported instead)"
-  fi
-}
-
-require_service_in_backup() {
-  local directory="$1"
-  local expected
-  expected=$(get_stack_file)
-  if [[ ! -s "${directory}/stack.yaml" ]]; then
-    die 78 "${BACKUP_FILE} has no stack file, which a new Swarm would need" \
-      "copy yours to ${expected}, run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
-  fi
-  require_deployable_stack "${directory}/stack.yaml"
-}
-
-# A worker revives nothing: it would create a new Swarm from the stack file.
-require_revivable_swarm() {
-  local role
-  load_docker_info
-  role=$(get_docker_info '.Swarm | "\(.LocalNodeState):\(.ControlAvailable)"')
-  if [[ "${role}" == 'active:false' ]]; then return; fi
-  require_swarm_manager
-  require_no_autolock
-}
-
-# Prints the Swarm's row of list_exposure, given the API's host entries. A manager that is no host keeps its address.
-assess_orchestrator_losses() {
-  local down="$1" hosts="$2"
-  local managers
-  managers=$(jq -c --argjson hosts "${hosts}" '[.Swarm.RemoteManagers[]? as $manager
-    | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${DOCKER_INFO}")
-  if [[ "${managers}" != '[]' ]]; then describe_quorum Swarm | assess_losses "${down}" "${managers}"; fi
-}
-
-# Prints what pgBackRest says about a repository of an instance on this host, as JSON.
-get_repository_info() {
-  local instance="$1" number="$2"
-  local container
-  container=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  docker_once exec "${container%%$'\n'*}" pgbackrest info --config /opt/pgedge/configs/pgbackrest.backup.conf \
-    --stanza db --repo "${number}" --output json
-}
-
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + DEADLINE_SWARM))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# For probes. Docker itself takes 20 s to give up on finding a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
-load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
-
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-# Prints the newest container of this host's service as JSON, or nothing if there is none.
-get_latest_container() {
-  local id container
-  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
-    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
-    if [[ -z "${id}" ]]; then return; fi
-    if container=$(docker_once inspect "${id}" 2>&1); then
-      jq -c '.[0]' <<<"${container}"
-      return
-    fi
-  done
-  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
-}
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) echo unknown ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  fi
-}
-
 require_swarm_manager() {
   local fields node_state is_manager error
   local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
@@ -2310,62 +1581,6 @@ require_no_autolock() {
     die 78 'this Swarm is autolocked, so it cannot be revived' \
       'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
   fi
-}
-
-require_service_manager() { require_commands 'docker'; }
-
-# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
-require_service_as_planned() {
-  local container sources environment config
-  container=$(get_latest_container)
-  if [[ -z "${container}" ]]; then return; fi
-  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if ! has_data_dir_among "${sources}"; then
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
-  fi
-  environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  config=$(get_config_path "${container}")
-  require_planned_ports "${SERVICE}" "${environment}" "${config}"
-}
-
-# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
-require_planned_ports() {
-  local subject="$1" environment="$2" config="$3"
-  local key variable port
-  local -A planned=([http.port]="${API_URL##*:}")
-  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
-  if is_one_of "${HOST}" "${SERVERS[@]}"; then
-    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
-  fi
-  for key in "${!planned[@]}"; do
-    variable="PGEDGE_${key/./__}"
-    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
-    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
-      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
-        'correct the inventory, and compile again'
-    fi
-  done
-}
-
-# Prints where a container's configuration file is on this host, or nothing.
-get_config_path() {
-  local container="$1"
-  local path mounts
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
-  if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  map_container_paths "${mounts}" <<<"${path}"
-}
-
-has_data_dir_among() {
-  local sources="$1"
-  local data_dir source resolved
-  data_dir=$(realpath -m -- "${DATA_DIR}")
-  while IFS= read -r source; do
-    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
-  done <<<"${sources}"
-  return 1
 }
 
 require_deployable_stack() {
@@ -2458,12 +1673,6 @@ require_planned_environment() {
   if changed=$(grep -vxFf <(printf '%s\n' "${environment}") <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
     warn "the stack file does not set ${changed} as in the Control Plane that was running"
   fi
-}
-
-# Prints the tag of an image reference.
-get_image_tag() {
-  local name="${1%@*}"
-  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
 }
 
 require_stack_image() {
@@ -2649,6 +1858,797 @@ add_stack_version() {
   local file="$1"
   cat -- "${file}"
   if ! grep -qE '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
+}
+
+# The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
+require_recoverable_host() {
+  local directory="${1:-${DATA_DIR}}"
+  local version
+  require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
+  require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  require_valid_certificates "${directory}/certificates"
+  # Phase 3 signs a certificate for a new address.
+  if ! is_relocating; then require_certified_address "${directory}/certificates"; fi
+  require_valid_api_certificates
+  require_renamable_data
+  require_free_loopback_ports
+  require_service_as_planned
+  if [[ -e "${SCRATCH}/backup/running.json" ]]; then
+    version=$(get_installed_version)
+    require_version_of_backup 'this machine' "${version}"
+  fi
+}
+
+# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. An archive of this host also supplies the
+# credentials, because those are certain to match its snapshot.
+load_backup() {
+  local directory="${SCRATCH}/backup"
+  local summary backup_host backup_ca own_ca
+  require_etcd_tools 'etcdutl'
+  mkdir -- "${directory}"
+  open_backup "${BACKUP_FILE}" "${directory}"
+  summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
+  read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
+  BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
+
+  if own_ca=$(get_ca_fingerprint certificates/ca.crt 2>/dev/null) && [[ "${own_ca}" != "${backup_ca}" ]]; then
+    die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
+  fi
+  if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
+    CREDENTIALS_DIR="${directory}" ARCHIVE_DIR="${directory}"
+  elif [[ ! -e generated.config.json ]]; then
+    die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
+      "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
+  fi
+}
+
+# Requires room for the snapshot and the restored data, which can be many times the size of a compressed backup.
+require_room_to_restore() {
+  local file_size snapshot_size
+  file_size=$(stat -L -c %s -- "${BACKUP_FILE}")
+  snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
+  require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
+}
+
+require_local_data() {
+  local fingerprint
+  if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+  if ! grep -aqsF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
+    die_with_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
+  fi
+  require_free_space etcd 3 # a copy, the snapshot and the restored data
+}
+
+# Exits because this host's data cannot be used, and lists the other sources.
+die_with_backups() {
+  local problem="$1"
+  local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
+  backups=$(list_backups)
+  # Without its log, the database lacks at most the last few changes, so it is usually newer than any backup.
+  if database_revision=$(get_intact_database_revision); then
+    info "Database file: revision ${database_revision}, intact: ${database}"
+    revision="${backups%%$'\t'*}"
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then printf -v best '%q' "${database}"; fi
+  fi
+  while IFS=$'\t' read -r revision created path; do
+    if [[ -z "${path}" ]]; then continue; fi
+    age=$(get_age "${created}")
+    info "Backup: revision ${revision}, age ${age}: ${path}"
+    if [[ -z "${best}" ]]; then printf -v best '%q' "${path}"; fi
+  done <<<"${backups}"
+  if [[ -n "${BACKUP_FILE:-}" ]]; then
+    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
+  fi
+  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
+  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best:-FILE}"
+}
+
+# Prints the revision of this host's database file, or fails unless it is idle, consistent and of this cluster.
+get_intact_database_revision() {
+  local database='etcd/member/snap/db' fingerprint
+  [[ -f "${database}" ]] && flock --shared --nonblock "${database}" true || return
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
+  get_snapshot_facts "${database}" | jq -ne --arg ca "${fingerprint}" 'input | select(.ca == $ca).revision'
+} 2>/dev/null
+
+# Prints NODE, the number that pgBackRest gives the repository, whether this host has an instance of the node, and the
+# repository's endpoint or its path on the host.
+list_repositories() {
+  local entry="$1"
+  jq -r --arg host "${HOST}" '.spec as $spec | $spec.nodes[] as $node
+    | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
+    | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
+    | (if .type | IN("posix", "cifs") | not then
+         "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
+       else (.base_path // "/") as $path
+         | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
+         | max_by(.destination_path | length)
+         | if . == null then $path else .host_path + $path[(.destination_path | length):] end
+       end) as $place
+    | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' <<<"${entry}"
+}
+
+# Points etcdctl at this host's member. Without a leader, nobody can log in to it.
+require_live_etcd() {
+  export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
+  if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
+    die 75 "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
+      'run triage.sh; once the cluster is healthy, run this script again'
+  fi
+}
+
+# A backup briefly needs room for two copies of the database. It never takes the room that a recovery would need.
+require_backup_space() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots"
+  local devices size available
+  if [[ -L "${directory}" && ! -d "${directory}" ]] \
+    || { findmnt --fstab --mountpoint "${directory}" && ! mountpoint "${directory}"; } >/dev/null 2>&1; then
+    die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
+  fi
+  directory=$(get_existing_parent "${directory}")
+  devices=$(stat -L -c %d -- . "${directory}" | sort -u | wc -l)
+  if ((devices == 1)); then
+    require_free_space etcd 5
+    return
+  fi
+  size=$(du -kL etcd/member/snap/db | cut -f 1)
+  available=$(df -k --output=avail "${directory}" | tail -n 1)
+  if ((available <= 2 * size)); then
+    die 78 "${directory} has ${available// /} KiB free, but $((2 * size)) KiB are needed" \
+      'free up space there, then run this script again'
+  fi
+}
+
+require_backup_disk() {
+  require_responding "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
+}
+
+# Keeps other backups and rehearsals out. On a host's very first backup, there is nothing to lock yet.
+lock_backups() {
+  if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi
+  exec {BACKUP_LOCK_FD}<plan-recovery
+  if ! flock --nonblock "${BACKUP_LOCK_FD}"; then
+    die 75 'another backup or rehearsal is running on this machine' 'wait for it, then run this script again'
+  fi
+}
+
+# A share or a transfer can hang at any moment, and must not keep a recovery waiting.
+admit_recovery() {
+  lock_backups
+  flock --unlock "${LOCK_FD}"
+}
+
+remove_partial_backup() {
+  if [[ -n "${STAGING_DIR}" ]]; then run rm -rf -- "${STAGING_DIR:?}"; fi
+}
+
+# Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
+# does not: an incomplete backup is better than none.
+create_backup() {
+  local trailer_check
+  admit_recovery
+  STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
+  EXIT_HOOKS+=(remove_partial_backup)
+  remove_partial_backup
+  require_backup_space
+  run mkdir -p -- "${STAGING_DIR}" "${SCRATCH}/contents"
+  collect_configuration "${SCRATCH}/contents" "$@"
+
+  # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
+  # Change: etcdctl snapshot save <file> (for a new archive in plan-recovery/snapshots)
+  run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
+    --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
+  has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
+  trailer_check="$!"
+  write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
+  wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
+  pack_archive "${SCRATCH}/contents"
+  run rm -f -- "${STAGING_DIR}/snapshot.db"
+  run sync -- "${STAGING_DIR}/archive.tar" || reject_new_backup 'it could not be flushed to disk'
+
+  BACKUP_FILE=$(get_next_archive_path)
+  run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
+  run sync -- "${BACKUP_FILE%/*}"
+  record_backup "${SCRATCH}/contents/manifest.json"
+  remove_partial_backup
+  info "Saved: ${BACKUP_FILE}"
+}
+
+reject_new_backup() {
+  local problem="$1"
+  die 1 "the new backup failed verification and was discarded: ${problem}" \
+    'run this script again; if it fails again, check dmesg for disk errors and run triage.sh'
+}
+
+note_missing() {
+  local item="$1"
+  MISSING+="${MISSING:+; }${item}"
+}
+
+# Copies everything except the snapshot into a directory.
+collect_configuration() {
+  local directory="$1"
+  local size
+  run cp -RLp -- certificates generated.config.json "${directory}/"
+  collect_files "${directory}" "${@:2}"
+  collect_service_files "${directory}"
+  describe_control_plane >"${directory}/running.json"
+  size=$(du -sk -- "${directory}" | cut -f 1)
+  if ((size > 8192)); then # see read_archive_head
+    die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
+      'remove the large files from before.files or certificates/'
+  fi
+}
+
+# Prints what is really running, which the inventory only claims to describe.
+describe_control_plane() {
+  local version tls_files service etcd_version
+  version=$(get_api_version "${API_URL}")
+  tls_files=$(list_tls_files 2>/dev/null) || tls_files=''
+  service=$(describe_service)
+  etcd_version=$(get_tool_version etcdutl version)
+  jq --arg version "${version}" --arg tls_files "${tls_files}" --arg etcd "${etcd_version}" \
+    '{$version, tlsFiles: ($tls_files / "\n")} + . | .tools += {$etcd}' <<<"${service}"
+}
+
+collect_files() {
+  local directory="$1"
+  local path target
+  for path in "${@:2}"; do
+    if [[ "${path}" == /* && -f "${path}" ]]; then
+      target=$(realpath --no-symlinks -- "${path}")
+      if [[ -e "${directory}/files${target}" ]]; then continue; fi
+      run install -D -m 600 -- "${path}" "${directory}/files${target}"
+    elif [[ -n "${path}" ]]; then
+      note_missing "${path}"
+    fi
+  done
+}
+
+# Describes the snapshot and the files in a directory, in manifest.json there.
+write_manifest() {
+  local directory="$1" snapshot="$2"
+  local hashing created voters facts snapshot_ca own_ca checksums
+  created=$(date +%s)
+  hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
+  hashing="$!"
+  voters=$(get_voters)
+  facts=$(get_snapshot_facts "${snapshot}") || reject_new_backup 'etcdutl cannot read the snapshot'
+  wait "${hashing}"
+  snapshot_ca=$(jq -r .ca <<<"${facts}")
+  own_ca=$(get_ca_fingerprint "${directory}/certificates/ca.crt")
+  [[ "${snapshot_ca}" == "${own_ca}" ]] \
+    || reject_new_backup 'the snapshot and certificates/ belong to different clusters'
+
+  checksums=$(cd -- "${directory}" && find . -type f -printf '%P\0' | sort -z \
+    | xargs -0 sha256sum --zero | tr '\0' '\n')
+  checksums+=$'\n'"$(<"${SCRATCH}/snapshot.sha256")  snapshot.db"
+  jq -nR --arg cluster "${CLUSTER}" --arg host "${HOST}" --argjson created "${created}" --argjson facts "${facts}" \
+    --arg missing "${MISSING}" --arg voters "${voters}" \
+    '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
+      + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
+    <<<"${checksums}" >"${directory}/manifest.json"
+}
+
+get_next_archive_path() {
+  local newest timestamp sequence=1
+  newest=$(list_archives | sed -n 1p)
+  if [[ "${newest}" =~ ([0-9]+)\.tar$ ]]; then sequence=$((BASH_REMATCH[1] + 1)); fi
+  timestamp=$(date -u +%Y%m%dT%H%M%SZ)
+  printf '%s\n' "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-${timestamp}-${sequence}.tar"
+}
+
+# watch.sh reads this record.
+record_backup() {
+  local manifest="$1"
+  local record
+  record=$(jq -r --arg file "${BACKUP_FILE}" '"time \(.created)", "file \($file)", "revision \(.revision)",
+    "complete \(if .missing == "" then "yes" else "no" end)"' "${manifest}")
+  run write_file plan-recovery/backup <<<"${record}"
+}
+
+require_complete_backup() {
+  local missing="$1"
+  if [[ -n "${missing}" ]]; then
+    die 1 "${BACKUP_FILE} is incomplete. Missing: ${missing}" \
+      "supply what is missing or correct the inventory, then run: bash before/snapshot-on-${HOST}.sh --apply"
+  fi
+}
+
+# Prints the table, and records its figures for watch.sh.
+report_exposure() {
+  local rows line
+  rows=$(list_exposure)
+  jq -r '"\(.kind) \(.name) \(.readOnly.count) \(.lastCopy.count) \(.offHost) \(.age // "unknown")"' <<<"${rows}" \
+    | run write_file plan-recovery/exposure
+  format_exposure <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
+}
+
+# Prints a JSON object for each quorum and each database: kind, name, readOnly and lastCopy (each the smallest
+# loss that has this effect, as a count and in words), offHost (yes, no or unknown), and the age of the newest backup.
+list_exposure() {
+  local hosts down voters key
+  if ! hosts=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -nc 'input.hosts' 2>/dev/null); then
+    die 75 "the API at ${API_URL} does not list the hosts" 'run this script again'
+  fi
+  down=$(jq -c 'map(select(.status.state == "unreachable").id)' <<<"${hosts}")
+  voters=$(get_known_voters "${PEER_URL}" | jq -Rc 'split(",")')
+  describe_quorum 'etcd' | assess_losses "${down}" "${voters}"
+  assess_orchestrator_losses "${down}" "${hosts}"
+  for key in ${LIVE_KEYS}; do
+    if [[ "${key}" == /databases/* ]]; then describe_database "${key##*/}" | assess_losses "${down}" "${voters}"; fi
+  done
+}
+
+# Adds readOnly and lastCopy to a row, given JSON lists of the hosts that are down and of the voters.
+# A database is read-only once none of its nodes has a primary. A node of one instance keeps writing without etcd, and
+# one with replicas does not. So it takes either every instance, or the single instances and etcd's quorum.
+assess_losses() {
+  local down="$1" voters="$2"
+  jq -c --argjson down "${down}" --argjson voters "${voters}" '
+    def loss($hosts; $more; $among): ([$more, 0] | max) as $more | {
+      count: (($hosts | length) + $more),
+      words: ([($hosts | select(length > 0) | join(", ")),
+        ($among | select($more > 0) | if $more < length then "any \($more) of " else "" end + join(", "))]
+        | if length == 0 then "already" else join(" and ") end)};
+    def quorum_loss($also): ($voters - $down - $also | sort) as $rest
+      | loss($also; ($rest | length) - ($voters | length / 2 | floor); $rest);
+    if .kind == "quorum" then .readOnly = quorum_loss([]) | .lastCopy = loss($voters - $down | sort; 0; [])
+    else
+      .lastCopy = loss(([.nodes[][]] | unique) - $down; 0; [])
+      | quorum_loss(([.nodes[] | select(length == 1)[]] | unique) - $down) as $without_etcd
+      | .readOnly = if $without_etcd.count < .lastCopy.count then $without_etcd else .lastCopy end
+    end'
+}
+
+# Prints the row of a quorum. Its backup is the off-host copy of the archive.
+describe_quorum() {
+  local name="$1"
+  local copied now off_host='no' age='"none"'
+  if copied=$(sed -n 's/^time \([0-9]\+\)$/\1/p' plan-recovery/off-host-copy 2>/dev/null) && [[ -n "${copied}" ]]; then
+    now=$(date +%s)
+    off_host='yes' age=$((now - copied))
+  fi
+  printf '{"kind": "quorum", "name": "%s", "offHost": "%s", "age": %s}\n' "${name}" "${off_host}" "${age}"
+}
+
+# Prints the row of a database, with the hosts of each of its nodes.
+describe_database() {
+  local database="$1"
+  local entry repository age='none'
+  if ! entry=$(api_request 15 -f "${API_URL}/v1/databases/${database}" \
+    | jq -nce 'input | select(.spec.nodes)' 2>/dev/null); then
+    warn "database ${database} is missing from the table, because the API at ${API_URL} does not describe it"
+    return
+  fi
+  repository=$(find_off_host_repository "${entry}")
+  if [[ "${repository}" != 'no' ]]; then age=$(get_backup_age "${entry}" "${repository}"); fi
+  jq -c --arg off_host "${repository%% *}" --arg age "${age}" '{kind: "database", name: .id, offHost: $off_host,
+    age: ($age | tonumber? // $age), nodes: [.instances // [] | group_by(.node_name)[] | map(.host_id)]}' <<<"${entry}"
+}
+
+# Prints "yes NODE NUMBER" for a repository that outlives the database's hosts, preferably of a node that runs here;
+# otherwise "no", or "unknown" if only other hosts can see what kind of file system holds it.
+find_off_host_repository() {
+  local entry="$1"
+  local repositories hosts node number is_local place server result='no' has_seen_path=''
+  repositories=$(list_repositories "${entry}" | sort -s -k 3,3r)
+  hosts=$(jq -r '[.spec.nodes[].host_ids[]] | unique | join(" ")' <<<"${entry}")
+  while read -r node number is_local place; do
+    if [[ "${place}" == //* ]]; then
+      server=$(get_address_in "${place}")
+    elif [[ -z "${place}" ]] || is_listed "${place}" "${has_seen_path}"; then
+      continue
+    elif [[ "${is_local}" != 'true' ]] || ! is_responding "${place}"; then
+      result='unknown'
+      continue
+    elif ! server=$(get_file_server "${place}"); then
+      has_seen_path+=" ${place}"
+      continue
+    fi
+    if ! is_address_of_hosts "${server}" "${hosts}"; then
+      echo "yes ${node} ${number}"
+      return
+    fi
+  done <<<"${repositories}"
+  echo "${result}"
+}
+
+is_address_of_hosts() {
+  local address="$1" hosts="$2"
+  local host
+  for host in ${hosts}; do
+    if is_listed "${address}" "localhost 127.0.0.1 ${host} ${ADDRESSES_OF["${host}"]:-}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the age in seconds of a database's newest backup, or none, or unknown. pgBackRest itself is asked about a
+# node that runs here. For the other nodes, only the Control Plane's record of its backup tasks can be reached.
+get_backup_age() {
+  local entry="$1" repository="$2"
+  local database node number instance finished='' asked='' tasks now
+  read -r _ node number <<<"${repository}"
+  database=$(jq -r .id <<<"${entry}")
+  instance=$(jq -r --arg host "${HOST}" --arg node "${node}" \
+    '.instances[]? | select(.host_id == $host and .node_name == $node).id' <<<"${entry}")
+  if [[ -n "${instance}" ]]; then
+    # pgBackRest exits with 0 even if it cannot read the repository. Status 2 means that it has no backup.
+    if ! finished=$(get_repository_info "${instance}" "${number}" 2>/dev/null | jq -nr 'input[0]
+      | if .status.code | IN(0, 1, 2) then [.backup[]?.timestamp.stop] | max // "" else error end' 2>/dev/null); then
+      echo unknown
+      return
+    fi
+    asked="${node}"
+  fi
+  if [[ -z "${finished}" ]]; then
+    if ! tasks=$(api_request 15 -f "${API_URL}/v1/databases/${database}/tasks?sort_order=desc&limit=1000"); then
+      echo unknown
+      return
+    fi
+    finished=$(jq -r --arg asked "${asked}" '[.tasks[]? | select(.type == "node_backup" and .status == "completed"
+      and .node_name != $asked).completed_at] | max // empty' <<<"${tasks}")
+    if [[ -n "${finished}" ]]; then finished=$(date -d "${finished}" +%s); fi
+  fi
+  now=$(date +%s)
+  if [[ -z "${finished}" ]]; then echo none; else echo "$((now - finished))"; fi
+}
+
+format_exposure() {
+  jq -rs '
+    def age: if . == "none" then "no backup yet" elif type != "number" then "age unknown"
+      elif . < 7200 then "\(. / 60 | floor) min old" elif . < 172800 then "\(. / 3600 | floor) h old"
+      else "\(. / 86400 | floor) days old" end;
+    [["", "READ-ONLY AFTER LOSING", "LAST COPY LOST WITH", "BACKUP OFF THOSE HOSTS"],
+     (.[] | [.name, .readOnly.words, .lastCopy.words, if .offHost == "no" then "NONE" else "\(.offHost), \(.age | age)" end])]
+    | (transpose | map(map(length) | max)) as $widths
+    | .[] | [to_entries[] | .value + " " * ($widths[.key] + 2 - (.value | length))] | add | sub(" +$"; "")'
+}
+
+pack_archive() {
+  local directory="$1"
+  local archive="${STAGING_DIR}/archive.tar"
+  local -a copied=()
+  if ! pack_in_place "${directory}"; then
+    copied=(snapshot.db)
+    run call_tar --create "${archive}" "${directory}" "${copied[@]}"
+  fi
+  if ! run call_tar --compare "${archive}" "${directory}" "${copied[@]}"; then
+    reject_new_backup 'the archive differs from the files that were put in it'
+  fi
+}
+
+# Calls tar on an archive with the manifest in a directory, the files that it lists, and the named staged files.
+call_tar() {
+  local operation="$1" archive="$2" directory="$3"
+  local listing
+  local -a names
+  listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
+  mapfile -t names <<<"${listing}"
+  if (($# > 3)); then names+=(-C "${STAGING_DIR}" "${@:4}"); fi
+  # The ustar format cannot hold a file of 8 GiB.
+  tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${archive}" \
+    -C "${directory}" manifest.json manifest.sha256 "${names[@]}"
+}
+
+# Writes all of the archive that precedes the snapshot's data to a file.
+write_archive_head() {
+  local directory="$1" target="$2"
+  local block
+  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
+  # Both calls of tar fail, because the archive is cut off.
+  call_tar --create - "${directory}" snapshot.db | head -c 9M >"${target}" || true
+  block=$(tar --list --block-number --file "${target}" | sed -n 's/^block \([0-9]*\): snapshot\.db$/\1/p') || true
+  [[ -n "${block}" ]] && truncate --size "$(((block + 1) * 512))" -- "${target}"
+} 2>/dev/null
+
+# ext4 and XFS can insert whole blocks at the start of a file, which turns the snapshot into the archive without
+# writing it a second time. Elsewhere this fails, and leaves the snapshot as it is.
+pack_in_place() {
+  local directory="$1"
+  local head="${SCRATCH}/head.tar" snapshot="${STAGING_DIR}/snapshot.db" block=4096 record=81920 length size
+  write_archive_head "${directory}" "${head}" || return
+  length=$(stat -c %s -- "${head}")
+  printf '%*s' "$(((block - length % block) % block))" '' >>"${directory}/manifest.json" # JSON ignores white space
+  write_archive_head "${directory}" "${head}" || return
+  length=$(stat -c %s -- "${head}")
+  run fallocate --insert-range --offset 0 --length "${length}" -- "${snapshot}" || return
+
+  # A tar file ends with at least two blocks of zeros, and on a record boundary.
+  size=$(stat -c %s -- "${snapshot}")
+  if ! run dd "if=${head}" "of=${snapshot}" bs=1M conv=notrunc \
+    || ! run truncate --size "$((((size + 1536) / record + 1) * record))" -- "${snapshot}" \
+    || ! run mv -T -- "${snapshot}" "${STAGING_DIR}/archive.tar"; then
+    reject_new_backup "it could not be written: $(<"${SCRATCH}/output")"
+  fi
+}
+
+# From here on, any failure is recorded. Otherwise watch.sh would keep reporting the last success.
+begin_rehearsal() {
+  lock_backups
+  RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_FILE='' BACKUP_REVISION=0 RESTORE_SECONDS=0
+  if ! is_dry_run; then EXIT_HOOKS+=(end_rehearsal); fi
+  require_backup_disk
+  BACKUP_FILE=$(list_archives | sed -n 1p)
+}
+
+# After a failure, the log of the temporary etcd stays.
+end_rehearsal() {
+  local now
+  if [[ ! -d plan-recovery ]]; then return; fi
+  remove_rehearsal_data
+  now=$(date +%s)
+  printf '%s\n' "time ${now}" "result ${REHEARSAL_RESULT}" "snapshot ${BACKUP_FILE}" "revision ${BACKUP_REVISION}" \
+    "seconds ${RESTORE_SECONDS}" | run write_file plan-recovery/rehearsal
+}
+
+remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapshot.db"; }
+
+require_known_voters() {
+  local voters voter
+  if ! voters=$(get_known_voters "${PEER_URL}"); then
+    die 75 "${PEER_URL} does not list the etcd members" \
+      'check the peer port in the inventory, then run this script again'
+  fi
+  for voter in ${voters//,/ }; do
+    if [[ "${voter}" != '(unstarted)' ]]; then require_known_server "${voter}"; fi
+  done
+}
+
+get_current_revision() { etcdctl_timed get -w json plan-recovery | jq -e .header.revision; }
+
+# Sets LIVE_KEYS to the etcd keys of the hosts and databases that the API lists.
+load_live_keys() {
+  local kind
+  LIVE_KEYS=''
+  for kind in hosts databases; do
+    if ! LIVE_KEYS+=" $(api_request 15 -f "${API_URL}/v1/${kind}" \
+      | jq -nr --arg kind "${kind}" 'input | .[$kind] // [] | "/\($kind)/\(.[].id)"' 2>/dev/null)"; then
+      die 75 "the API at ${API_URL} does not list the ${kind}" \
+        'run triage.sh; once the cluster is healthy, run this script again'
+    fi
+  done
+}
+
+# Runs phase 1's checks as on a new machine that has only the archive. From here on, etcd and etcdctl use only
+# the archive's credentials.
+verify_rehearsed_backup() {
+  local missing voter
+  admit_recovery
+  run renice -n 10 -p "$$" || true
+  run ionice -c 3 -p "$$" || true
+  LIVE_REVISION=$(get_current_revision)
+  SOURCE='backup' CREDENTIALS_DIR='' NEW_MACHINE='yes'
+  load_backup
+  if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
+  for voter in ${BACKUP_VOTERS}; do
+    if ! is_one_of "${voter}" "${SERVERS[@]}"; then fail_rehearsal "lists the unknown server ${voter}"; fi
+  done
+  missing=$(jq -r .missing "${CREDENTIALS_DIR}/manifest.json")
+  require_complete_backup "${missing}"
+  require_service_in_backup "${CREDENTIALS_DIR}"
+  require_recoverable_host "${CREDENTIALS_DIR}"
+  require_room_to_restore
+}
+
+# The arguments are further options for etcdutl.
+restore_rehearsed_backup() {
+  local started failure
+  started=$(get_uptime)
+  remove_rehearsal_data
+  run mkdir -p -- "${RUN_DIR}"
+  run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${RUN_DIR}/snapshot.db"
+  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db --data-dir ${RUN_DIR}/copy ...
+  restore_snapshot "${RUN_DIR}/snapshot.db" "${RUN_DIR}/copy" "$@"
+  if ! flock --timeout 10 "${LOCK_FD}"; then # it would need the same ports
+    die 75 'a recovery script is running on this machine' 'wait for it, then run this script again'
+  fi
+  # Change: etcd --data-dir ${RUN_DIR}/copy ... --force-new-cluster ... (on loopback only)
+  if ! start_temporary_etcd "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; then
+    failure=$(get_etcd_failure)
+    die 78 "etcd does not start on the restored data: ${failure:-no error reported}" \
+      "read ${DATA_DIR}/${RUN_DIR}/etcd.log, correct the cause, then run this script again"
+  fi
+  RESTORE_SECONDS=$(($(get_uptime) - started))
+}
+
+compare_with_cluster() {
+  local voters root keys key
+  voters=$(get_voters)
+  if [[ "${voters}" != "${HOST}" ]]; then fail_rehearsal "restores with the voting members ${voters}"; fi
+  root=$(get_key_root)
+  keys=$(
+    etcdctl_timed get --prefix --keys-only "${root}/hosts/"
+    etcdctl_timed get --prefix --keys-only "${root}/databases/"
+  )
+  for key in ${LIVE_KEYS}; do
+    if ! is_listed "${root}${key}" "${keys}"; then fail_rehearsal "does not contain ${key}"; fi
+  done
+}
+
+# A backup that is a whole revision bump behind was taken before the last recovery.
+finish_rehearsal() {
+  local token_window="$1" revision_bump="$2"
+  local created now elapsed loss needs writes=$((LIVE_REVISION - BACKUP_REVISION))
+  stop_temporary_etcd
+  run rm -rf -- "${RUN_DIR:?}"
+  created=$(jq -r .created "${CREDENTIALS_DIR}/manifest.json")
+  now=$(date +%s)
+  if ((created > now)); then fail_rehearsal 'is dated in the future, so its age is unknown'; fi
+  if ((writes < 0)); then fail_rehearsal "has revision ${BACKUP_REVISION}, but the cluster is at ${LIVE_REVISION}"; fi
+  elapsed=$(get_age "${created}")
+  loss="${writes} writes from the last ${elapsed} would be lost"
+  if ((now - created >= 48 * 3600 || (revision_bump > 0 && writes >= revision_bump))); then
+    fail_rehearsal "is out of date: ${loss}"
+  fi
+  REHEARSAL_RESULT='passed' RESTORE_SECONDS=$((RESTORE_SECONDS + token_window))
+  info "This cluster could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
+  needs=$(get_recorded '[.image, (.tools | to_entries[] | select(.value != "") | "\(.key) \(.value)")] - [null] | join(", ")')
+  if [[ -n "${needs}" ]]; then info "Besides the bundle and the archive, a new machine needs: ${needs}"; fi
+}
+
+# Converts the output of "docker service inspect" to a stack file. It fails for services that use secrets or configs,
+# which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
+render_stack_file() {
+  jq -r --arg stack "${STACK}" '
+    def quote: tojson | split("$") | join("$$");
+    def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
+    def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
+    def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
+    def volume: {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
+      + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
+      | with_entries(select(.value != null));
+    def service: .TaskTemplate.ContainerSpec as $container
+      | if ($container.Secrets + $container.Configs | length) > 0 then error("secrets or configs") else . end
+      | "  \(.Name | ltrimstr($stack + "_") | quote):",
+        (.Labels."com.docker.stack.image" // $container.Image | field("    "; "image")),
+        ($container
+          | (.Command | field("    "; "entrypoint")), (.Args | field("    "; "command")),
+            (.User | field("    "; "user")), (.Dir | field("    "; "working_dir")),
+            (.Hostname | field("    "; "hostname")), (.Labels | own_labels | field("    "; "labels")),
+            (.CapabilityAdd | field("    "; "cap_add")), (.CapabilityDrop | field("    "; "cap_drop")),
+            (.DNSConfig.Nameservers | field("    "; "dns")), (.DNSConfig.Search | field("    "; "dns_search")),
+            ([.Hosts[]? | split(" ") | "\(.[1:][]):\(.[0])"] | list("    "; "extra_hosts")),
+            (.Env | list("    "; "environment")), ([.Mounts[]? | volume] | list("    "; "volumes"))),
+        "    networks: [host]", "    deploy:", "      placement:",
+        (.TaskTemplate.Placement.Constraints // error("no placement") | list("        "; "constraints"));
+    "version: \"3.8\"", "services:", (.[].Spec | service),
+    "networks:", "  host:", "    name: host", "    external: true",
+    ([.[].Spec.TaskTemplate.ContainerSpec.Mounts[]? | select(.Type == "volume") | .Source | values | {(.): {name: .}}]
+      | add | field(""; "volumes"))'
+}
+
+# Prints a stack file for the services that are deployed now. Only a manager can do this.
+export_stack_file() {
+  local listing
+  local -a services
+  listing=$(docker_once service ls --quiet --filter "label=com.docker.stack.namespace=${STACK}") || return
+  if [[ -z "${listing}" ]]; then return 1; fi
+  mapfile -t services <<<"${listing}"
+  docker_once service inspect "${services[@]}" | render_stack_file
+}
+
+# Prints the paths on this host that the container mounts, or that its variables name.
+list_container_paths() {
+  local container="$1"
+  local mounts
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  jq -r '.[] | select(.Type != "volume").Source' <<<"${mounts}"
+  jq -r '.Config.Env[]? | capture("^[^=]+=(?<path>/.*)").path' <<<"${container}" | map_container_paths "${mounts}"
+}
+
+# Prints the files on this host that the Control Plane's container needs in order to start. A large file is a program
+# rather than configuration.
+list_service_files() {
+  local container paths path
+  container=$(inspect_own_container) || return
+  get_config_path "${container}"
+  paths=$(list_container_paths "${container}")
+  while IFS= read -r path; do
+    if is_responding "${path}"; then find -L "${path}" -maxdepth 0 -type f -size -1025k || true; fi
+  done <<<"${paths}"
+  list_tls_files
+}
+
+# Prints the image, the variables and the mounted directories of the Control Plane's container, as JSON.
+describe_service() {
+  local container paths path docker_version
+  local -a directories=()
+  container=$(inspect_own_container 2>/dev/null) || container='{}'
+  docker_version=$(docker_once info --format '{{json .}}' 2>/dev/null | jq -r '.ServerVersion // ""') || true
+  paths=$(jq -r '.Mounts[]? | select(.Type != "volume" and .Destination != "/plan-recovery").Source' <<<"${container}")
+  while IFS= read -r path; do
+    if ! is_responding "${path}" || [[ -d "${path}" ]]; then directories+=("${path}"); fi
+  done <<<"${paths}"
+  jq --arg docker "${docker_version}" \
+    '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}}' \
+    --args "${directories[@]}" <<<"${container}"
+}
+
+collect_service_files() {
+  local directory="$1"
+  local listing
+  local -a paths
+  if ! listing=$(list_service_files 2>/dev/null); then
+    note_missing "the files that ${SERVICE} uses (Docker cannot inspect its container)"
+  fi
+  mapfile -t paths <<<"${listing}"
+  collect_files "${directory}" "${paths[@]}"
+  collect_stack_file "${directory}/stack.yaml"
+  if [[ -s "${directory}/stack.yaml" ]]; then collect_stack_dependencies "${directory}"; fi
+}
+
+collect_stack_dependencies() {
+  local directory="$1"
+  local stack listing
+  local -a paths
+  stack=$(read_stack_file "${directory}/stack.yaml")
+  listing=$(list_stack_files "${stack}")
+  mapfile -t paths <<<"${listing}"
+  collect_files "${directory}" "${paths[@]}"
+  listing=$(list_external_objects "${stack}" | paste -sd ,)
+  if [[ -n "${listing}" ]]; then
+    note_missing "${listing//,/, } (external, so stored only in the Swarm: define it in the stack file)"
+  fi
+}
+
+# Takes the inventory's stack file, or else exports the running services. A worker can only use a file.
+collect_stack_file() {
+  local target="$1"
+  local exported expected
+  expected=$(get_stack_file)
+  if [[ -s "${STACK_FILE}" ]]; then
+    run cp -L -- "${STACK_FILE}" "${target}"
+  elif exported=$(export_stack_file 2>/dev/null); then
+    printf '%s\n' "${exported}" >"${target}"
+  elif [[ -s "${expected}" ]]; then
+    run cp -L -- "${expected}" "${target}"
+  elif docker_once info --format '{{json .}}' 2>/dev/null \
+    | jq -ne 'input.Swarm | .LocalNodeState == "active" and .ControlAvailable == false' >/dev/null 2>&1; then
+    warn "this backup has no stack file, because a Swarm worker cannot export one: copy yours to ${expected}"
+  else
+    note_missing "${expected} (stack ${STACK} could not be exported instead)"
+  fi
+}
+
+require_service_in_backup() {
+  local directory="$1"
+  local expected
+  expected=$(get_stack_file)
+  if [[ ! -s "${directory}/stack.yaml" ]]; then
+    die 78 "${BACKUP_FILE} has no stack file, which a new Swarm would need" \
+      "copy yours to ${expected}, run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
+  fi
+  require_deployable_stack "${directory}/stack.yaml"
+}
+
+# A worker revives nothing: it would create a new Swarm from the stack file.
+require_revivable_swarm() {
+  local role
+  load_docker_info
+  role=$(get_docker_info '.Swarm | "\(.LocalNodeState):\(.ControlAvailable)"')
+  if [[ "${role}" == 'active:false' ]]; then return; fi
+  require_swarm_manager
+  require_no_autolock
+}
+
+# Prints the Swarm's row of list_exposure, given the API's host entries. A manager that is no host keeps its address.
+assess_orchestrator_losses() {
+  local down="$1" hosts="$2"
+  local managers
+  managers=$(jq -c --argjson hosts "${hosts}" '[.Swarm.RemoteManagers[]? as $manager
+    | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${DOCKER_INFO}")
+  if [[ "${managers}" != '[]' ]]; then describe_quorum Swarm | assess_losses "${down}" "${managers}"; fi
+}
+
+# Prints what pgBackRest says about a repository of an instance on this host, as JSON.
+get_repository_info() {
+  local instance="$1" number="$2"
+  local container
+  container=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  docker_once exec "${container%%$'\n'*}" pgbackrest info --config /opt/pgedge/configs/pgbackrest.backup.conf \
+    --stanza db --repo "${number}" --output json
 }
 
 # ---- runtime: the same in every script

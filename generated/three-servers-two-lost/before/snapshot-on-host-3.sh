@@ -22,9 +22,9 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   create_backup:
-#     730   etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)
+#     913   etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)
 #   prune_backups:
-#     933 ! rm /data/pgedge/control-plane/plan-recovery/snapshots/<backup>  (beyond the newest 14, or 10% of the disk)
+#    1107 ! rm /data/pgedge/control-plane/plan-recovery/snapshots/<backup>  (beyond the newest 14, or 10% of the disk)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -86,93 +86,6 @@ apply() {
 
 # ---- functions
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
-  require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
-require_credentials() {
-  local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
-get_ca_fingerprint() {
-  local certificate="$1"
-  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
-}
-
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -202,24 +115,6 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-etcdctl_within() {
-  local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
-get_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
-
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -236,48 +131,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
-  esac
 }
 
 # Prints the IP addresses of a host name or address.
@@ -315,97 +168,6 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -618,6 +380,295 @@ require_gnu_tar() {
   require_version 1.29 tar --version
 }
 
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
+filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
+
+# Prints the paths of the API's TLS files in a Control Plane configuration file.
+list_configured_files() {
+  local config="$1"
+  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
+}
+
+# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
+get_ca_fingerprint() {
+  local certificate="$1"
+  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
+inspect_own_container() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
+}
+
+# Prints where the API's TLS files are on this host.
+list_tls_files() {
+  local container mounts config
+  container=$(inspect_own_container) || return
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  config=$(get_config_path "${container}")
+  {
+    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
+    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
+  } | map_container_paths "${mounts}"
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
 list_archives() {
@@ -653,6 +704,138 @@ get_snapshot_facts() {
     | jq --argjson size "${size}" --arg ca "${token:7:64}" \
       '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
 }
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+require_responding() {
+  local path="$1" fix="$2"
+  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
+}
+
+# Prints the version of the Control Plane at an API URL, or "unknown".
+get_api_version() {
+  local url="$1"
+  api_request 5 -f "${url}/v1/version" | jq -ner 'input.version | strings' 2>/dev/null || echo unknown
+}
+
+# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
+# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
+read_stack_file() {
+  local file="$1"
+  awk '
+    function get_path(   level, path) {
+      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
+      return path
+    }
+    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
+    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
+    function is_overridden(entry) { return merged[entry] in explicit }
+    function add_alias(anchor,   last, entry, tail, parts) {
+      last = count
+      for (entry = 1; entry <= last; entry++) {
+        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
+        tail = substr(paths[entry], length(anchor) + 1)
+        split(tail, parts, "/")
+        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
+      }
+    }
+    function add_key(key) {
+      while (!flow && depth && columns[depth] >= column) depth--
+      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
+    }
+    function take_scalar(   text) {
+      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
+      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
+      else {
+        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
+        text = take(RSTART > 1 ? RSTART - 1 : 1)
+        sub(/[ \t]+$/, "", text)
+        return text
+      }
+      return substr(text, 2, length(text) - 2)
+    }
+    function interpolate(text,   result, found) {
+      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
+        found = substr(text, RSTART + 1, RLENGTH - 1)
+        result = result substr(text, 1, RSTART - 1)
+        text = substr(text, RSTART + RLENGTH)
+        if (found == "$") result = result found
+        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
+      }
+      return result text
+    }
+
+    { sub(/\r$/, ""); rest = $0 }
+    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
+    {
+      text_column = 0
+      while (match(rest, /[^ \t]/)) {
+        take(RSTART - 1)
+        column = length($0) - length(rest) + 1
+        if (rest ~ /^#/) next
+        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
+        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
+        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
+        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
+        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
+        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
+        else {
+          scalar = take_scalar()
+          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
+        }
+      }
+    }
+    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
+  ' "${file}"
+}
+
+# Prints the values at the paths that match an extended regular expression.
+get_stack_values() {
+  local stack="$1" pattern="$2"
+  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
+}
+
+# Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
+resolve_stack_paths() {
+  local file path
+  file=$(get_stack_file)
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then path="${file%/*}/${path}"; fi
+    realpath --canonicalize-missing --no-symlinks -- "${path}"
+  done
+}
+
+# Prints the files without which "docker stack deploy" fails.
+list_stack_files() {
+  local stack="$1"
+  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
+}
+
+# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
+list_external_objects() {
+  local stack="$1"
+  awk -F '\t' '
+    { split($1, key, "/"); object = key[2] " " key[3] }
+    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
+    key[2] !~ /^(secrets|configs|networks)$/ { next }
+    key[4] == "external" && $2 != "false" { external[object] = key[3] }
+    key[4] == "name" || key[5] == "name" { names[object] = $2 }
+    END {
+      for (object in external) {
+        name = (object in names) ? names[object] : external[object]
+        if (object in used) print substr(object, 1, index(object, " ") - 2), name
+      }
+    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
+}
+
+get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
 
 # Points etcdctl at this host's member. Without a leader, nobody can log in to it.
 require_live_etcd() {
@@ -795,15 +978,6 @@ collect_files() {
       note_missing "${path}"
     fi
   done
-}
-
-# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
-filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
-
-# Prints the paths of the API's TLS files in a Control Plane configuration file.
-list_configured_files() {
-  local config="$1"
-  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
 }
 
 # Describes the snapshot and the files in a directory, in manifest.json there.
@@ -961,26 +1135,6 @@ get_newest_complete_archive() {
   done <<<"${files}" 2>/dev/null
 }
 
-# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
-# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
-is_responding() {
-  local path="$1"
-  local status=0 killed=137
-  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
-  ((status != killed))
-} >/dev/null 2>&1
-
-require_responding() {
-  local path="$1" fix="$2"
-  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
-}
-
-# Prints the version of the Control Plane at an API URL, or "unknown".
-get_api_version() {
-  local url="$1"
-  api_request 5 -f "${url}/v1/version" | jq -ner 'input.version | strings' 2>/dev/null || echo unknown
-}
-
 # Converts the output of "docker service inspect" to a stack file. It fails for services that use secrets or configs,
 # which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
 render_stack_file() {
@@ -1020,33 +1174,6 @@ export_stack_file() {
   if [[ -z "${listing}" ]]; then return 1; fi
   mapfile -t services <<<"${listing}"
   docker_once service inspect "${services[@]}" | render_stack_file
-}
-
-# Reads paths inside a container, and prints where its mounts put them on this host.
-map_container_paths() {
-  local mounts="$1"
-  jq -Rr --argjson mounts "${mounts}" '. as $path
-    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
-    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
-}
-
-# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
-inspect_own_container() {
-  local id
-  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
-}
-
-# Prints where the API's TLS files are on this host.
-list_tls_files() {
-  local container mounts config
-  container=$(inspect_own_container) || return
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  config=$(get_config_path "${container}")
-  {
-    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
-    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
-  } | map_container_paths "${mounts}"
 }
 
 # Prints the paths on this host that the container mounts, or that its variables name.
@@ -1131,133 +1258,6 @@ collect_stack_file() {
     note_missing "${expected} (stack ${STACK} could not be exported instead)"
   fi
 }
-
-# For probes. Docker itself takes 20 s to give up on finding a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-require_service_manager() { require_commands 'docker'; }
-
-# Prints where a container's configuration file is on this host, or nothing.
-get_config_path() {
-  local container="$1"
-  local path mounts
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
-  if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  map_container_paths "${mounts}" <<<"${path}"
-}
-
-# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
-# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
-read_stack_file() {
-  local file="$1"
-  awk '
-    function get_path(   level, path) {
-      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
-      return path
-    }
-    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
-    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
-    function is_overridden(entry) { return merged[entry] in explicit }
-    function add_alias(anchor,   last, entry, tail, parts) {
-      last = count
-      for (entry = 1; entry <= last; entry++) {
-        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
-        tail = substr(paths[entry], length(anchor) + 1)
-        split(tail, parts, "/")
-        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
-      }
-    }
-    function add_key(key) {
-      while (!flow && depth && columns[depth] >= column) depth--
-      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
-    }
-    function take_scalar(   text) {
-      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
-      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
-      else {
-        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
-        text = take(RSTART > 1 ? RSTART - 1 : 1)
-        sub(/[ \t]+$/, "", text)
-        return text
-      }
-      return substr(text, 2, length(text) - 2)
-    }
-    function interpolate(text,   result, found) {
-      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
-        found = substr(text, RSTART + 1, RLENGTH - 1)
-        result = result substr(text, 1, RSTART - 1)
-        text = substr(text, RSTART + RLENGTH)
-        if (found == "$") result = result found
-        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
-      }
-      return result text
-    }
-
-    { sub(/\r$/, ""); rest = $0 }
-    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
-    {
-      text_column = 0
-      while (match(rest, /[^ \t]/)) {
-        take(RSTART - 1)
-        column = length($0) - length(rest) + 1
-        if (rest ~ /^#/) next
-        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
-        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
-        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
-        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
-        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
-        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
-        else {
-          scalar = take_scalar()
-          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
-        }
-      }
-    }
-    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
-  ' "${file}"
-}
-
-# Prints the values at the paths that match an extended regular expression.
-get_stack_values() {
-  local stack="$1" pattern="$2"
-  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
-}
-
-# Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
-resolve_stack_paths() {
-  local file path
-  file=$(get_stack_file)
-  while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then path="${file%/*}/${path}"; fi
-    realpath --canonicalize-missing --no-symlinks -- "${path}"
-  done
-}
-
-# Prints the files without which "docker stack deploy" fails.
-list_stack_files() {
-  local stack="$1"
-  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
-}
-
-# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
-list_external_objects() {
-  local stack="$1"
-  awk -F '\t' '
-    { split($1, key, "/"); object = key[2] " " key[3] }
-    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
-    key[2] !~ /^(secrets|configs|networks)$/ { next }
-    key[4] == "external" && $2 != "false" { external[object] = key[3] }
-    key[4] == "name" || key[5] == "name" { names[object] = $2 }
-    END {
-      for (object in external) {
-        name = (object in names) ? names[object] : external[object]
-        if (object in used) print substr(object, 1, index(object, " ") - 2), name
-      }
-    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
-}
-
-get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
 
 # ---- runtime: the same in every script
 

@@ -34,38 +34,38 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    2168   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2170   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1529   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1531   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   announce:  [rarely, if the cluster has kept its quorum]
-#     452   etcdctl put plan-recovery ...
+#    1731   etcdctl put plan-recovery ...
 #   drop_membership:  [rarely, if --reattach is given]
-#    2315   docker service update --replicas 0 ... control-plane_host-2
-#    1887 ! etcdctl member remove <the member of host-2>
+#    1078   docker service update --replicas 0 ... control-plane_host-2
+#    2130 ! etcdctl member remove <the member of host-2>
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    1949   etcdctl put plan-recovery/restore/$database
-#    1178   etcdctl put plan-recovery/removed/$database
-#    1833 ! etcdctl user delete instance-<instance>
-#    2125 ! docker service rm <service>  (each one of $database)
-#    1416 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
-#    1396 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#    2192   etcdctl put plan-recovery/restore/$database
+#    1272   etcdctl put plan-recovery/removed/$database
+#    2076 ! etcdctl user delete instance-<instance>
+#    1486 ! docker service rm <service>  (each one of $database)
+#    1671 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
+#    1651 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
 #   remove_database_hosts:
-#    2168   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2170   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1812 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
-#    2099 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2108   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    1178   etcdctl put plan-recovery/removed/$database
+#    1529   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1531   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2055 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
+#    2337 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2346   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    1272   etcdctl put plan-recovery/removed/$database
 #   revoke_removed_logins:
-#    1833 ! etcdctl user delete instance-<instance>
+#    2076 ! etcdctl user delete instance-<instance>
 #   retire_service:
-#    2315   docker service update --replicas 0 ... control-plane_host-2
+#    1078   docker service update --replicas 0 ... control-plane_host-2
 #   remove_host_entry:
-#    1178   etcdctl put plan-recovery/removed/<database>
-#    1869   etcdctl del plan-recovery/retired/host-2
-#    1871 ! DELETE http://192.168.104.1:3000/v1/hosts/host-2
-#    1887 ! etcdctl member remove <the member of host-2>
+#    1272   etcdctl put plan-recovery/removed/<database>
+#    2112   etcdctl del plan-recovery/retired/host-2
+#    2114 ! DELETE http://192.168.104.1:3000/v1/hosts/host-2
+#    2130 ! etcdctl member remove <the member of host-2>
 #   record_retirement:  [rarely, if --retire is given]
-#    1903   etcdctl put plan-recovery/retired/host-2
+#    2146   etcdctl put plan-recovery/retired/host-2
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -201,142 +201,6 @@ drop_membership() {
 
 # ---- functions
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the body of a successful GET on the recovery host, or fails.
-api_get() {
-  local path="$1"
-  api_request 15 -f "${RECOVERY_API}${path}"
-}
-
-# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
-api_query() {
-  local path="$1" jq_arguments=("${@:2}")
-  local body result
-  body=$(api_get "${path}") || return
-  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
-    debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 1
-  fi
-  printf '%s\n' "${result}"
-}
-
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
-
-# Sets HOST_ENTRIES, for is_registered and get_host_field.
-load_host_entries() {
-  if ! HOST_ENTRIES=$(get_host_entries); then
-    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
-      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
-  fi
-  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-  learn_new_addresses
-  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
-}
-
-is_registered() {
-  local host="$1"
-  is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# Prints a field of a host entry, given as a jq path, or nothing.
-get_host_field() {
-  local host="$1" path="$2"
-  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
-}
-
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
-  require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
-require_credentials() {
-  local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -350,107 +214,6 @@ write_file() {
   sync -- "${path}.new"
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
-}
-
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-etcdctl_within() {
-  local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
-get_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
-
-# Prints the lines of get_members that belong to a server.
-get_members_of() {
-  local host="$1"
-  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
-    '$4 == name "" || index("," $2 ",", "," url ",")'
-}
-
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
-}
-
-# etcdctl has no exit status for this.
-is_login_denied() {
-  local error="$1"
-  [[ "${error}" == *'authentication failed'* ]]
-}
-
-# Like require_restored_cluster, but also accepts a cluster that this plan has not restored, and sets IS_UNANNOUNCED.
-require_cluster_with_quorum() {
-  local published
-  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  published=$(get_published_recovery_id) \
-    || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again in a minute'
-  if [[ "${published}" == "${PLAN}"-* ]]; then
-    require_restored_cluster
-    return
-  fi
-  select_latest_run
-  require_no_partial_rollback
-  if [[ -d "${RUN_DIR}" ]]; then select_next_run; fi
-  require_no_unfinished_recovery
-  require_undivided_cluster "${published}"
-  IS_UNANNOUNCED='yes'
-}
-
-# Another bundle's recovery may be under way, with this host in the restored cluster or still in the old one.
-require_undivided_cluster() {
-  local published="$1"
-  local voters host other
-  load_host_entries
-  voters=$(get_voters)
-  survey_servers "${OTHER_SERVERS[@]}"
-  for host in "${OTHER_SERVERS[@]}"; do
-    if is_registered "${host}" && ! is_listed "${host}" "${voters}"; then
-      die 78 "${host} is not a voting member, so a recovery may be unfinished" \
-        'finish it with the recover.sh at the top of the bundle that began it'
-    fi
-    if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
-    other=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id) \
-      || die 75 "could not tell whether ${host} serves the same cluster" 'run this script again in a minute'
-    if [[ "${other}" != "${published}" ]]; then
-      die 78 "split brain: ${host} and ${HOST} serve different clusters" \
-        'run bash recover.sh, without options, on the servers that have not rejoined since the recovery'
-    fi
-  done
-}
-
-announce_replacement() {
-  local suffix
-  suffix=$(openssl rand -hex 6)
-  run mkdir -p -- "${RUN_DIR}"
-  set_marker superseded # There is nothing to roll back, and a later quorum loss begins a recovery of its own.
-  set_marker quorum-intact
-  record_database_state
-  # Change: etcdctl put plan-recovery ...
-  run etcdctl_timed put plan-recovery "${RUN_DIR##*/}.${suffix}"
 }
 
 # Succeeds if the first argument equals one of the others.
@@ -469,133 +232,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
-get_revision_from_peer() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                   it has a leader
-#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
-#   uninitialized             it has no data
-#   unreachable               no port accepts a connection, which does not prove that it is off
-#   unknown                   a port is open, but there is no usable answer
-probe_server() {
-  local host="$1"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # Its certificate may not cover its new address yet.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
-    if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
-      return
-    fi
-  done
-  echo unreachable
-}
-
-probe_server_at() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='unknown' voters revision
-  has_leader=$(probe_leader "${client_url}")
-  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
-
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters}"
-  else
-    echo "${api_state}"
-  fi
-}
-
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
-  local answers answer host state revision voters
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if (($# == 0)); then return; fi
-  answers=$(
-    for host in "$@"; do
-      {
-        answer=$(probe_server "${host}") || answer='unknown'
-        echo "${host} ${answer}"
-      } &
-    done
-    wait
-  )
-  while read -r host state revision voters; do
-    STATE_OF["${host}"]="${state}"
-    REVISION_OF["${host}"]="${revision:-unknown}"
-    VOTERS_OF["${host}"]="${voters}"
-    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
-  done <<<"${answers}"
 }
 
 # Prints the IP addresses of a host name or address.
@@ -658,127 +294,6 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
-learn_new_addresses() {
-  local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
-  while read -r host state addresses; do
-    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
-    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
-    known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${entries}"
-}
-
-# A host name follows its host by itself.
-are_new_addresses() {
-  local addresses="$1" known="$2"
-  local address
-  for address in ${addresses}; do
-    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
-  done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -861,110 +376,16 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-set_marker() {
-  local name="$1"
-  run touch -- "${RUN_DIR}/${name}"
-  run sync -- "${RUN_DIR}"
-}
-
-exit_already_done() {
-  info "Already done. Next: ${NEXT}"
-  exit 0
-}
-
-# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
-select_latest_run() {
-  local directory latest=1
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
-      latest="${BASH_REMATCH[0]}"
-    fi
+# Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
+fill_sql() {
+  local sql variable value quote="'"
+  IFS= read -rd '' sql || true
+  for variable in "$@"; do
+    value="${variable#*=}"
+    value="${value//"${quote}"/"${quote}${quote}"}"
+    sql="${sql//":${quote}${variable%%=*}${quote}"/"${quote}${value}${quote}"}"
   done
-  RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
-
-require_no_partial_rollback() {
-  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
-    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
-  fi
-}
-
-# What another recovery has set aside here may be the only complete data.
-require_no_unfinished_recovery() {
-  local directory host command='bash recover.sh'
-  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
-    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
-    host=$(get_host_of_recovery "${directory##*/}")
-    if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
-    die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
-      "finish it with its own bundle (${command}), or roll it back with that bundle's ${UNDO_SCRIPT}"
-  done
-}
-
-# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
-get_host_of_recovery() {
-  local without_cluster="${1#"${CLUSTER}-"}"
-  printf '%s\n' "${without_cluster%-*-*}"
-}
-
-# This also reads the directories that earlier releases left.
-is_unfinished_run() {
-  local directory="$1"
-  if [[ ! -e "${directory}/before/etcd" || "${directory}" == *.undone* ]]; then return 1; fi
-  if [[ -e "${directory}/started" || -e "${directory}/superseded" ]]; then return 1; fi
-  if [[ ! -e "${directory}/cleared" ]]; then return 0; fi
-  if compgen -G "${directory}/*.done" >/dev/null; then return 1; fi
-  [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
-}
-
-get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
-
-# Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
-# Reading it also proves that the cluster accepts this host's certificate and password.
-require_restored_cluster() {
-  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
-  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
-  if ! RECOVERY_ID=$(get_published_recovery_id 2>"${SCRATCH}/error"); then
-    require_accepted_login "$(<"${SCRATCH}/error")"
-    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
-  fi
-  if [[ ! "${RECOVERY_ID}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]]; then
-    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
-      "${finish}. If quorum was never lost, just start the hosts that are down"
-  fi
-  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  require_matching_incident
-}
-
-require_accepted_login() {
-  local error="$1"
-  if is_login_denied "${error}"; then
-    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
-  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
-    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
-      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
-  fi
-}
-
-require_matching_incident() {
-  local number="${RUN_DIR##*-}"
-  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
-    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
-  fi
+  printf '%s' "${sql}"
 }
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
@@ -1091,21 +512,677 @@ require_base_tools() {
   fi
 }
 
-# Prints NODE, the number that pgBackRest gives the repository, whether this host has an instance of the node, and the
-# repository's endpoint or its path on the host.
-list_repositories() {
-  local entry="$1"
-  jq -r --arg host "${HOST}" '.spec as $spec | $spec.nodes[] as $node
-    | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
-    | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
-    | (if .type | IN("posix", "cifs") | not then
-         "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
-       else (.base_path // "/") as $path
-         | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
-         | max_by(.destination_path | length)
-         | if . == null then $path else .host_path + $path[(.destination_path | length):] end
-       end) as $place
-    | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' <<<"${entry}"
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+
+# Sets HOST_ENTRIES, for is_registered and get_host_field.
+load_host_entries() {
+  if ! HOST_ENTRIES=$(get_host_entries); then
+    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  learn_new_addresses
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Prints the lines of get_members that belong to a server.
+get_members_of() {
+  local host="$1"
+  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+    '$4 == name "" || index("," $2 ",", "," url ",")'
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# etcdctl has no exit status for this.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+probe_server() {
+  local host="$1"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
+    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='unknown' voters revision
+  has_leader=$(probe_leader "${client_url}")
+  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local answers answer host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if (($# == 0)); then return; fi
+  answers=$(
+    for host in "$@"; do
+      {
+        answer=$(probe_server "${host}") || answer='unknown'
+        echo "${host} ${answer}"
+      } &
+    done
+    wait
+  )
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# Prints nothing unless the service is held.
+get_saved_restart_delay() {
+  local service="$1"
+  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
+}
+
+# Updates a service with the given options, and removes its hold if it has one.
+release_service() {
+  local service="$1"
+  local saved_delay saved_mode limits limit
+  local -a changes=("${@:2}")
+  saved_delay=$(get_saved_restart_delay "${service}")
+  if [[ -n "${saved_delay}" ]]; then
+    changes+=(--mount-rm /plan-recovery --label-rm plan.recovery.env)
+    if [[ "${saved_delay}" == *[0-9]*s ]]; then changes+=(--restart-delay "${saved_delay}"); fi
+    saved_mode=$(get_service_spec "${service}" '.Labels["plan.recovery.mode"]')
+    if [[ -n "${saved_mode}" ]]; then
+      changes+=(--env-add "PGEDGE_ETCD_MODE=${saved_mode}" --label-rm plan.recovery.mode)
+    else
+      changes+=(--env-rm PGEDGE_ETCD_MODE)
+    fi
+    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
+    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
+    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
+  fi
+  run docker_retry service update "${changes[@]}" --detach "${service}"
+}
+
+# Prints those of the hosts that have a service. That of a removed host may have been deleted.
+get_deployed_hosts() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+  done
+}
+
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# Keeps the service of a removed host from starting with its old data.
+retire_service() {
+  local service="$1"
+  local existing
+  existing=$(get_service_names)
+  # Change: docker service update --replicas 0 ... ${service}
+  if is_listed "${service}" "${existing}"; then release_service "${service}" --replicas 0; fi
+}
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+set_marker() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run sync -- "${RUN_DIR}"
+}
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
+# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+select_latest_run() {
+  local directory latest=1
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
+
+require_no_partial_rollback() {
+  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
+    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
+  fi
+}
+
+# What another recovery has set aside here may be the only complete data.
+require_no_unfinished_recovery() {
+  local directory host command='bash recover.sh'
+  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
+    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
+    host=$(get_host_of_recovery "${directory##*/}")
+    if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
+    die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
+      "finish it with its own bundle (${command}), or roll it back with that bundle's ${UNDO_SCRIPT}"
+  done
+}
+
+# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
+get_host_of_recovery() {
+  local without_cluster="${1#"${CLUSTER}-"}"
+  printf '%s\n' "${without_cluster%-*-*}"
+}
+
+# This also reads the directories that earlier releases left.
+is_unfinished_run() {
+  local directory="$1"
+  if [[ ! -e "${directory}/before/etcd" || "${directory}" == *.undone* ]]; then return 1; fi
+  if [[ -e "${directory}/started" || -e "${directory}/superseded" ]]; then return 1; fi
+  if [[ ! -e "${directory}/cleared" ]]; then return 0; fi
+  if compgen -G "${directory}/*.done" >/dev/null; then return 1; fi
+  [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
+}
+
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+
+# Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
+# Reading it also proves that the cluster accepts this host's certificate and password.
+require_restored_cluster() {
+  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
+  if ! RECOVERY_ID=$(get_published_recovery_id 2>"${SCRATCH}/error"); then
+    require_accepted_login "$(<"${SCRATCH}/error")"
+    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
+  fi
+  if [[ ! "${RECOVERY_ID}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]]; then
+    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
+      "${finish}. If quorum was never lost, just start the hosts that are down"
+  fi
+  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
+  require_matching_incident
+}
+
+require_accepted_login() {
+  local error="$1"
+  if is_login_denied "${error}"; then
+    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
+  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
+    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
+      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
+  fi
+}
+
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
 }
 
 # Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
@@ -1116,6 +1193,23 @@ is_responding() {
   timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
   ((status != killed))
 } >/dev/null 2>&1
+
+# Prints NAME NODE_ID for each service of the stack that is pinned to a node.
+get_pins() {
+  local deployed host node
+  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  for host in ${deployed}; do
+    node=$(get_pinned_node "${SERVICE_OF["${host}"]}")
+    if [[ -n "${node}" ]]; then echo "${SERVICE_OF["${host}"]#"${STACK}_"} ${node}"; fi
+  done
+}
+
+record_pins() {
+  local pins=''
+  if has_marker pins; then return; fi
+  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_pins); fi # in a new Swarm, every node is new
+  run write_file "${RUN_DIR}/pins" <<<"${pins}"
+}
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
@@ -1315,6 +1409,167 @@ probe_task() {
     || echo unknown
 }
 
+is_released() {
+  local database="$1"
+  is_listed "${database}" "${OPTIONS[--release]:-}"
+}
+
+# Prints NODE, the number that pgBackRest gives the repository, whether this host has an instance of the node, and the
+# repository's endpoint or its path on the host.
+list_repositories() {
+  local entry="$1"
+  jq -r --arg host "${HOST}" '.spec as $spec | $spec.nodes[] as $node
+    | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
+    | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
+    | (if .type | IN("posix", "cifs") | not then
+         "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
+       else (.base_path // "/") as $path
+         | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
+         | max_by(.destination_path | length)
+         | if . == null then $path else .host_path + $path[(.destination_path | length):] end
+       end) as $place
+    | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' <<<"${entry}"
+}
+
+# Records the databases and instances that had already failed, so that they do not fail verification.
+record_database_state() {
+  local file="${RUN_DIR}/failed-before"
+  if [[ -e "${file}" ]]; then return 0; fi
+  get_databases | jq -r '.[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
+    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  run mv -T -- "${file}.new" "${file}"
+}
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+get_hold_name() { echo plan-recovery-hold; }
+
+# What a node has received from each provider, as {PROVIDER: {...}}:
+#   lsn            the position in the provider's WAL. Spock 6 has renamed its column
+#   committed_at   the last commit according to spock.progress, which can miss the final second
+#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
+sql_progress() {
+  fill_sql "$@" <<'SQL'
+    WITH applied AS (
+      SELECT c.roident, max(c.timestamp) AS at
+      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(greatest(next - 100000, 3), next) AS id,
+        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+      WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
+    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
+      'lsn', greatest(coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn, o.remote_lsn)
+        - '0/0',
+      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text))
+    FROM spock.subscription s
+    JOIN spock.node n ON n.node_id = s.sub_origin
+    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
+    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
+    LEFT JOIN applied a ON a.roident = n.node_id
+SQL
+}
+
+remove_database_services() {
+  local database="$1"
+  local service_ids service_id
+  service_ids=$(docker_retry service ls --quiet --filter "label=pgedge.database.id=${database}")
+  # Irreversible: docker service rm <service> (each one of ${database})
+  for service_id in ${service_ids}; do run docker_retry service rm "${service_id}"; done
+}
+
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# network, so psql runs there with an instance's certificate, as Spock does.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local resources connection containers
+  local -a psql_command
+  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
+  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
+    | "host=\(.PeerHost) port=\(.PeerPort) "
+      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
+    <<<"${resources}") || return
+  psql_command=(env "PGDATABASE=${database_name}"
+    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  if [[ -n "${containers}" ]]; then
+    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  else
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
+  fi
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data. Ordinary containers cannot attach to a database's network.
+run_beside_instance() (
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
+  local -a options
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+)
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
+}
+
+# Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
+#   source_node   a survivor that has everything the others received from the lost nodes, or null
+#   findings      a sentence for each lost node on which the survivors differ or could not be compared
+jq_compare_progress() {
+  jq '
+    def names: map(.node) | join(", ");
+    def compare($lost):
+      map({node} + .progress[$lost]) | (map(.lsn) | max) as $highest
+      | map(select(.lsn == null)) as $unknown
+      # Sync events and transactions without replicated rows move the position too.
+      | [.[] | select(.lsn == $highest).last_applied | values] as $last_applied
+      | map(select(.lsn == $highest or IN(.last_applied; $last_applied[]))) as $complete
+      | if $unknown != [] then
+          {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
+        elif $complete != . then
+          (. - $complete) as $behind
+          | {incomplete: $behind, finding: (
+            "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
+            + ($behind | map("\(.node) is \($highest - .lsn) bytes of WAL behind (last commit \(.committed_at))")
+              | join("; ")))}
+        else empty end;
+
+    [compare($lost / "," | .[])] as $results
+    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}' "$@"
+}
+
 has_node_outside() {
   local database="$1" hosts="$2"
   local directory remaining
@@ -1426,46 +1681,62 @@ probe_database_state() {
     || echo unknown
 }
 
-# Prints the output of an etcdctl query, or exits.
-read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
-
-die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
-
-# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
-get_keys_below() {
-  local prefix="$1"
-  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
-    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
-    | from_entries'
+# Like require_restored_cluster, but also accepts a cluster that this plan has not restored, and sets IS_UNANNOUNCED.
+require_cluster_with_quorum() {
+  local published
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  published=$(get_published_recovery_id) \
+    || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again in a minute'
+  if [[ "${published}" == "${PLAN}"-* ]]; then
+    require_restored_cluster
+    return
+  fi
+  select_latest_run
+  require_no_partial_rollback
+  if [[ -d "${RUN_DIR}" ]]; then select_next_run; fi
+  require_no_unfinished_recovery
+  require_undivided_cluster "${published}"
+  IS_UNANNOUNCED='yes'
 }
 
-# Prints SQL that returns what a node has received from each provider, as {PROVIDER: {...}}:
-#   lsn            the position in the provider's WAL. Spock 6 has renamed its column
-#   committed_at   the last commit according to spock.progress, which can miss the final second
-#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
-get_progress_query() {
-  echo "WITH applied AS (
-      SELECT c.roident, max(c.timestamp) AS at
-      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-        generate_series(greatest(next - 100000, 3), next) AS id,
-        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-      WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
-    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
-      'lsn', greatest(coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn, o.remote_lsn)
-        - '0/0',
-      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text))
-    FROM spock.subscription s
-    JOIN spock.node n ON n.node_id = s.sub_origin
-    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
-    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
-    LEFT JOIN applied a ON a.roident = n.node_id"
+# Another bundle's recovery may be under way, with this host in the restored cluster or still in the old one.
+require_undivided_cluster() {
+  local published="$1"
+  local voters host other
+  load_host_entries
+  voters=$(get_voters)
+  survey_servers "${OTHER_SERVERS[@]}"
+  for host in "${OTHER_SERVERS[@]}"; do
+    if is_registered "${host}" && ! is_listed "${host}" "${voters}"; then
+      die 78 "${host} is not a voting member, so a recovery may be unfinished" \
+        'finish it with the recover.sh at the top of the bundle that began it'
+    fi
+    if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
+    other=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id) \
+      || die 75 "could not tell whether ${host} serves the same cluster" 'run this script again in a minute'
+    if [[ "${other}" != "${published}" ]]; then
+      die 78 "split brain: ${host} and ${HOST} serve different clusters" \
+        'run bash recover.sh, without options, on the servers that have not rejoined since the recovery'
+    fi
+  done
+}
+
+announce_replacement() {
+  local suffix
+  suffix=$(openssl rand -hex 6)
+  run mkdir -p -- "${RUN_DIR}"
+  set_marker superseded # There is nothing to roll back, and a later quorum loss begins a recovery of its own.
+  set_marker quorum-intact
+  record_database_state
+  # Change: etcdctl put plan-recovery ...
+  run etcdctl_timed put plan-recovery "${RUN_DIR##*/}.${suffix}"
 }
 
 # Prints {node, progress} for each given node. The progress is null if the node could not be queried.
 get_survivor_progress() {
   local database="$1" database_file="$2" nodes=("${@:3}")
   local sql name node primary progress
-  sql=$(get_progress_query)
+  sql=$(sql_progress)
   name=$(jq -r .spec.database_name "${database_file}")
   for node in "${nodes[@]}"; do
     primary=$(jq -r --arg node "${node}" \
@@ -1481,33 +1752,6 @@ get_survivor_progress() {
   done
 }
 
-# Reads the output of get_survivor_progress, and prints:
-#   source_node   a survivor that has everything the others received from the lost nodes, or null
-#   findings      a sentence for each lost node on which the survivors differ or could not be compared
-compare_progress() {
-  local lost_nodes="$1"
-  jq -sc --arg lost "${lost_nodes}" '
-    def names: map(.node) | join(", ");
-    def compare($lost):
-      map({node} + .progress[$lost]) | (map(.lsn) | max) as $highest
-      | map(select(.lsn == null)) as $unknown
-      # Sync events and transactions without replicated rows move the position too.
-      | [.[] | select(.lsn == $highest).last_applied | values] as $last_applied
-      | map(select(.lsn == $highest or IN(.last_applied; $last_applied[]))) as $complete
-      | if $unknown != [] then
-          {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
-        elif $complete != . then
-          (. - $complete) as $behind
-          | {incomplete: $behind, finding: (
-            "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
-            + ($behind | map("\(.node) is \($highest - .lsn) bytes of WAL behind (last commit \(.committed_at))")
-              | join("; ")))}
-        else empty end;
-
-    [compare($lost / "," | .[])] as $results
-    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}'
-}
-
 # Prints ready if every node in the request has a primary on one of the request's hosts.
 probe_primaries() {
   local database="$1" request_file="$2"
@@ -1518,7 +1762,7 @@ probe_primaries() {
     | if . == [] then "ready" else "no primary on \(join(", "))" end' 2>/dev/null || echo unknown
 }
 
-# Compares the nodes that remain in removal.json, and writes the result of compare_progress to comparison.json.
+# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
 compare_survivors() {
   local database="$1"
   local directory lost_nodes
@@ -1531,7 +1775,8 @@ compare_survivors() {
   if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
     jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: []}'
   else
-    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" | compare_progress "${lost_nodes}"
+    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
+      | jq_compare_progress -sc --arg lost "${lost_nodes}"
   fi >"${directory}/comparison.json"
 }
 
@@ -1556,8 +1801,6 @@ require_equal_survivors() {
 missing rows from the most complete node with pgEdge ACE (table-diff, then table-repair)"
   fi
 }
-
-get_hold_name() { echo plan-recovery-hold; }
 
 # The API also removes a host that is running, so this is checked here: at first, and again before each removal.
 require_hosts_down() {
@@ -1984,11 +2227,6 @@ wait_for_jobs() {
   fi
 }
 
-is_released() {
-  local database="$1"
-  is_listed "${database}" "${OPTIONS[--release]:-}"
-}
-
 # Sends a request and waits for its task. An update can outlast the script, so the next run waits for the same one.
 # The kind is removal, addition or withdrawal. The note stays in the record until the caller deletes it.
 update_database() {
@@ -2107,230 +2345,6 @@ release_database() {
   entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
   # Change: etcdctl put <key root>/databases/${database} (bypasses the API, to mark it as failed)
   run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
-}
-
-# Records the databases and instances that had already failed, so that they do not fail verification.
-record_database_state() {
-  local file="${RUN_DIR}/failed-before"
-  if [[ -e "${file}" ]]; then return 0; fi
-  get_databases | jq -r '.[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
-    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  run mv -T -- "${file}.new" "${file}"
-}
-
-remove_database_services() {
-  local database="$1"
-  local service_ids service_id
-  service_ids=$(docker_retry service ls --quiet --filter "label=pgedge.database.id=${database}")
-  # Irreversible: docker service rm <service> (each one of ${database})
-  for service_id in ${service_ids}; do run docker_retry service rm "${service_id}"; done
-}
-
-# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# network, so psql runs there with an instance's certificate, as Spock does.
-query_instance() {
-  local database="$1" instance="$2" database_name="$3" sql="$4"
-  local resources connection containers
-  local -a psql_command
-  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
-  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
-    | "host=\(.PeerHost) port=\(.PeerPort) "
-      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
-    <<<"${resources}") || return
-  psql_command=(env "PGDATABASE=${database_name}"
-    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
-    --filter "label=pgedge.database.id=${database}") || return
-  if [[ -n "${containers}" ]]; then
-    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
-  else
-    # Rarely: the database has no instance on this host
-    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
-  fi
-}
-
-# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
-# and certificates but not its data. Ordinary containers cannot attach to a database's network.
-run_beside_instance() (
-  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
-  local -a options
-  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
-    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
-      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
-        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
-      .ContainerSpec.Image') || return
-  mapfile -t options <<<"${option_lines}"
-
-  exec {lock}>"${SCRATCH}/${service}.lock"
-  flock "${lock}" # a database's queries take turns with the one service
-  # Change: docker service rm ${service}
-  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
-  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
-  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
-    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" || status=$?
-  docker_retry service rm "${service}" >/dev/null
-  return "${status}"
-)
-
-probe_service_task() {
-  local service="$1"
-  local state
-  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
-  echo "${state%% *}"
-}
-
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + DEADLINE_SWARM))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# For probes. Docker itself takes 20 s to give up on finding a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-get_service_names() { docker_retry service ls --format '{{.Name}}'; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
-# Prints nothing unless the service is held.
-get_saved_restart_delay() {
-  local service="$1"
-  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
-}
-
-# Updates a service with the given options, and removes its hold if it has one.
-release_service() {
-  local service="$1"
-  local saved_delay saved_mode limits limit
-  local -a changes=("${@:2}")
-  saved_delay=$(get_saved_restart_delay "${service}")
-  if [[ -n "${saved_delay}" ]]; then
-    changes+=(--mount-rm /plan-recovery --label-rm plan.recovery.env)
-    if [[ "${saved_delay}" == *[0-9]*s ]]; then changes+=(--restart-delay "${saved_delay}"); fi
-    saved_mode=$(get_service_spec "${service}" '.Labels["plan.recovery.mode"]')
-    if [[ -n "${saved_mode}" ]]; then
-      changes+=(--env-add "PGEDGE_ETCD_MODE=${saved_mode}" --label-rm plan.recovery.mode)
-    else
-      changes+=(--env-rm PGEDGE_ETCD_MODE)
-    fi
-    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
-    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
-    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
-  fi
-  run docker_retry service update "${changes[@]}" --detach "${service}"
-}
-
-# Prints those of the hosts that have a service. That of a removed host may have been deleted.
-get_deployed_hosts() {
-  local existing host
-  existing=$(get_service_names)
-  for host in "$@"; do
-    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
-  done
-}
-
-# Prints the node ID in a service's constraints, or nothing.
-get_pinned_node() {
-  local service="$1"
-  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
-}
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) echo unknown ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  fi
-}
-
-require_service_manager() { require_commands 'docker'; }
-
-# Keeps the service of a removed host from starting with its old data.
-retire_service() {
-  local service="$1"
-  local existing
-  existing=$(get_service_names)
-  # Change: docker service update --replicas 0 ... ${service}
-  if is_listed "${service}" "${existing}"; then release_service "${service}" --replicas 0; fi
-}
-
-# Prints NAME NODE_ID for each service of the stack that is pinned to a node.
-get_pins() {
-  local deployed host node
-  deployed=$(get_deployed_hosts "${HOSTS[@]}")
-  for host in ${deployed}; do
-    node=$(get_pinned_node "${SERVICE_OF["${host}"]}")
-    if [[ -n "${node}" ]]; then echo "${SERVICE_OF["${host}"]#"${STACK}_"} ${node}"; fi
-  done
-}
-
-record_pins() {
-  local pins=''
-  if has_marker pins; then return; fi
-  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_pins); fi # in a new Swarm, every node is new
-  run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
 
 # ---- runtime: the same in every script

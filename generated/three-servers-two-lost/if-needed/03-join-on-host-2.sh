@@ -21,27 +21,27 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:
-#    1334   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    1408 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    1316   POST http://docker/swarm/join  (on Docker's socket)
+#    1435   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
+#    1030 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
+#    1417   POST http://docker/swarm/join  (on Docker's socket)
 #   pin_service_here:
-#    1457   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    1460 ! docker node demote <old node>
-#    1462 ! docker node rm --force <old node>
+#    1053   docker service update ... --constraint-add node.id==<node> control-plane_host-2
+#    1056 ! docker node demote <old node>
+#    1058 ! docker node rm --force <old node>
 #   stop_service:
-#    1591   docker service scale control-plane_host-2=0
-#    1613   docker kill <container>  (of control-plane_host-2)
+#    1169   docker service scale control-plane_host-2=0
+#    1191   docker kill <container>  (of control-plane_host-2)
 #   clear_server:
-#     471   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
-#     421   mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
+#     832   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
+#     250   mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
 #   set_old_instances_aside:  [rarely, if a removed host joins with its old disk]
-#    1119   mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...
+#    1599   mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...
 #   apply_new_address:  [rarely, if this host has moved]
-#    1389   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
+#    1011   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
 #   start_service:
-#    1619   docker service update --replicas 1 ... control-plane_host-2
+#    1197   docker service update --replicas 1 ... control-plane_host-2
 #   join_cluster:
-#     525   POST <the API of the joining host>/v1/cluster/join
+#    1555   POST <the API of the joining host>/v1/cluster/join
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -187,177 +187,6 @@ verify_join() {
 
 # ---- functions
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the body of a successful GET on the recovery host, or fails.
-api_get() {
-  local path="$1"
-  api_request 15 -f "${RECOVERY_API}${path}"
-}
-
-# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
-api_query() {
-  local path="$1" jq_arguments=("${@:2}")
-  local body result
-  body=$(api_get "${path}") || return
-  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
-    debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 1
-  fi
-  printf '%s\n' "${result}"
-}
-
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
-
-# Sets HOST_ENTRIES, for is_registered and get_host_field.
-load_host_entries() {
-  if ! HOST_ENTRIES=$(get_host_entries); then
-    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
-      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
-  fi
-  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-  learn_new_addresses
-  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
-}
-
-is_registered() {
-  local host="$1"
-  is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# Prints a field of a host entry, given as a jq path, or nothing.
-get_host_field() {
-  local host="$1" path="$2"
-  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
-}
-
-wait_for_healthy_hosts() {
-  local now
-  now=$(date +%s)
-  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
-    die 75 "timed out after ${DEADLINE_FRESH} s waiting for healthy hosts: ${LAST_STATE}" \
-      'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
-  fi
-}
-
-# Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
-# must also answer itself, or have reported since the given Unix time.
-probe_hosts() {
-  local since="$1"
-  local statuses host state updated_at reported api_state
-  statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
-  for host in "${@:2}"; do
-    read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
-    if [[ "${state}" != 'healthy' ]]; then
-      echo "${host} is ${state}"
-      return
-    fi
-    if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
-    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
-    if [[ "${api_state}" != 'serving' ]]; then
-      echo "${host} has not reported since ${updated_at}"
-      return
-    fi
-  done
-  echo healthy
-}
-
-# The Control Plane lists a host whose clock is 30 s off as unreachable.
-require_synchronized_clock() {
-  local header remote_time local_time skew
-  header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') || true
-  if [[ -z "${header}" ]]; then die 75 "${RECOVERY_API} does not answer" 'run this script again in a minute'; fi
-  remote_time=$(date -d "${header}" +%s)
-  local_time=$(date +%s)
-  skew=$((remote_time - local_time))
-  if ((${skew#-} > 15)); then
-    die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
-      'synchronize them, then run this script again'
-  fi
-}
-
-require_api_certificates() {
-  local argument
-  for argument in "${API_TLS[@]}"; do
-    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
-      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
-    fi
-  done
-}
-
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -425,125 +254,6 @@ set_aside() {
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-etcdctl_within() {
-  local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
-get_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
-
-# Prints the lines of get_members that belong to a server.
-get_members_of() {
-  local host="$1"
-  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
-    '$4 == name "" || index("," $2 ",", "," url ",")'
-}
-
-# Prints voter, learner, absent or unknown.
-probe_membership() {
-  local host="$1"
-  local entry role
-  if entry=$(get_members_of "${host}" 2>/dev/null); then
-    read -r _ _ role _ <<<"${entry}"
-    echo "${role:-absent}"
-  else
-    echo unknown
-  fi
-}
-
-# Removes what a failed join has left in the member list, because it blocks every later join.
-remove_stale_learner() {
-  local host="$1"
-  local ids id
-  ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
-  # Rarely: a failed join has left a learner
-  # Change: etcdctl member remove <learner>
-  for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
-}
-
-report_fault_tolerance() {
-  local count
-  count=$(get_voters | wc -l)
-  info "${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
-  if ((count == 2)); then
-    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
-  fi
-}
-
-# Sets RUN_DIR on a host that cannot log in to ask which recovery this is: an unfinished attempt, or a new one.
-select_run_to_join() {
-  select_latest_run
-  require_no_partial_rollback
-  if is_abandoned || compgen -G "${RUN_DIR}/*.done" >/dev/null; then select_next_run; fi
-}
-
-# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
-has_joined() {
-  local host="$1" api_url="$2"
-  local state api_state
-  state=$(get_host_field "${host}" .status.state)
-  if [[ "${state}" != 'healthy' ]]; then return 1; fi
-  api_state=$(probe_api "${api_url}")
-  [[ "${api_state}" == 'serving' ]]
-}
-
-require_unregistered() {
-  local host="$1"
-  if is_registered "${host}"; then
-    die 78 "the cluster still has a host entry for ${host}" \
-      "if ${host} has its data, run bash recover.sh there. If it is a new machine, ${REJOIN_ADVICE}"
-  fi
-}
-
-clear_host() {
-  begin_own_run
-  record_machine_id
-  set_marker cleared
-  set_aside "$@"
-}
-
-# The join token is passed on unchanged, because its format differs between releases.
-join_cluster() {
-  local api_url="$1"
-  local http_status
-  wait_for "${DEADLINE_API}" "the API at ${api_url}" uninitialized probe_api "${api_url}"
-  require_joinable_version "${api_url}"
-  if ! api_get /v1/cluster/join-token >"${SCRATCH}/join-token"; then
-    die 75 "${RECOVERY_API} returned no join token" 'run this script again in a minute'
-  fi
-  # Change: POST <the API of the joining host>/v1/cluster/join
-  run api_request "${DEADLINE_JOIN}" -S -w '\n%{http_code}' -H 'Content-Type: application/json' \
-    --data-binary "@${SCRATCH}/join-token" "${api_url}/v1/cluster/join" || true
-  http_status=$(tail -n 1 -- "${SCRATCH}/output")
-  if [[ "${http_status}" != 204 ]]; then
-    die 75 "the join failed: $(<"${SCRATCH}/output")" \
-      "make sure that every voting member is up, and run this script again. If a member or peer URL already exists, ${REJOIN_ADVICE}"
-  fi
-}
-
-verify_rejoined_server() {
-  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" voter probe_membership "${HOST}"
-  wait_for_healthy_hosts "${HOST}"
-  report_fault_tolerance
-}
-
-report_split_brain() {
-  local host="$1"
-  warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
-  info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
-}
-
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -560,48 +270,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-record_machine_id() {
-  if [[ -n "${MACHINE_ID}" ]]; then run write_file plan-recovery/machine-id </etc/machine-id; fi
-}
-
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
 }
 
 # Prints the IP addresses of a host name or address.
@@ -639,6 +307,247 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  case "${placeholder}" in
+    *FILE) # the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  print_line "${text}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+warn() {
+  local text="$1"
+  info "WARNING: ${text}"
+}
+
+# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
+# tell a reported error from a command that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  info "ERROR: ${problem//$'\n'/ }"
+  info "Fix: ${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+}
+
+# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected found folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..,/../..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
+      || [[ "${found}" != "${expected}" ]]; then
+      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+    fi
+    require_executable_tools "${BUNDLED_TOOLS_DIR}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+}
+
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
 }
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
@@ -762,374 +671,229 @@ replace_former_addresses() {
   sed -E "${program}"
 }
 
-# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
-parse_options() {
-  local flag
-  while (($# > 0)); do
-    flag="$1"
-    if [[ "${flag}" == '--help' ]]; then
-      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
-      exit 0
-    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
-      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
-    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
-      OPTIONS["${flag}"]='yes'
-      shift
-    else
-      set_option "${flag}" "${2:-}"
-      shift 2
-    fi
-  done
-}
-
-set_option() {
-  local flag="$1" value="$2"
-  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
-  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
-  case "${placeholder}" in
-    *FILE) # the script changes its working directory
-      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
-      ;;
-    *,*) # a list, which may also be given by repeating the flag
-      pattern='^[A-Za-z0-9._,-]+$'
-      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
-      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
-      ;;
-    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
-    N) pattern='^[1-9][0-9]*$' ;;
-    *) ;;
-  esac
-  if [[ ! "${value}" =~ ${pattern} ]]; then
-    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
-  fi
-  OPTIONS["${flag}"]="${value}"
-}
-
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
-print_line() {
-  local text="$1"
-  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
-} 2>/dev/null
-
-log() {
-  local text="$1"
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
-} 2>/dev/null
-
-info() {
-  local text="$1"
-  print_line "${text}"
-  log "${text}"
-}
-
-debug() {
-  local text="$1"
-  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
-  log "${text}"
-}
-
-warn() {
-  local text="$1"
-  info "WARNING: ${text}"
-}
-
-# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
-# tell a reported error from a command that failed silently.
-die() {
-  local status="$1" problem="$2" fix="$3"
-  info "ERROR: ${problem//$'\n'/ }"
-  info "Fix: ${fix}"
-  exit "$((status == 1 ? 70 : status))"
-}
-
-# Another host may have moved to this address, or have been added at it.
-require_free_address() {
-  local owner
-  if ! has_moved "${HOST}"; then return 0; fi
-  owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
-    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
-  if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
-    die 78 "${ADDRESS} is the address of ${owner}" "give ${HOST} an address of its own"
-  fi
-}
-
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-set_marker() {
-  local name="$1"
-  run touch -- "${RUN_DIR}/${name}"
-  run sync -- "${RUN_DIR}"
-}
-
-is_abandoned() { has_marker undone || has_marker superseded; }
-
-exit_already_done() {
-  info "Already done. Next: ${NEXT}"
-  exit 0
-}
-
-# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
-select_latest_run() {
-  local directory latest=1
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
-      latest="${BASH_REMATCH[0]}"
-    fi
-  done
-  RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
-
-require_no_partial_rollback() {
-  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
-    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
-  fi
-}
-
-# Begins a recovery under a new ID, unless it has begun. PLAN-N alone can repeat on a rebuilt machine.
-begin_own_run() {
-  local suffix
-  if has_marker id; then
-    RECOVERY_ID=$(<"${RUN_DIR}/id")
-  else
-    suffix=$(openssl rand -hex 6)
-    RECOVERY_ID="${RUN_DIR##*/}.${suffix}"
-  fi
-  begin_run
-}
-
-is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
-
-# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
-begin_run() {
-  local directory suffix
-  if is_current_run; then return; fi
-  if has_marker id; then
-    suffix=$(openssl rand -hex 4)
-    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
-  fi
-  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
-    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
-      run touch -- "${directory}/superseded"
-    fi
-  done
-  run mkdir -p -- "${RUN_DIR}"
-  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
-}
-
-open_gate() {
-  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
-  run sync -- plan-recovery/joined
-}
-
-get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
-
-# Prints the seconds since boot. Unlike the wall clock, they never jump.
-get_uptime() {
-  local seconds
-  read -r seconds _ </proc/uptime
-  printf '%s\n' "${seconds%.*}"
-}
-
-# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
-with_timeout() {
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
   local seconds="$1"
-  local status=0
-  timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
-  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
-  wait "$!" || status=$?
-  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
-  return "${status}"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
-# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE.
-poll_until() {
-  local limit="$1" subject="$2" expected="$3"
-  local started elapsed next_report=5
-  started=$(get_uptime)
-  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
-    LAST_STATE="${LAST_STATE:-unknown}"
-    elapsed=$(($(get_uptime) - started))
-    if ((elapsed >= limit)); then return 1; fi
-    if ((elapsed >= next_report)); then
-      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
-      next_report=$((elapsed + 20))
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+
+# Sets HOST_ENTRIES, for is_registered and get_host_field.
+load_host_entries() {
+  if ! HOST_ENTRIES=$(get_host_entries); then
+    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  learn_new_addresses
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
+wait_for_healthy_hosts() {
+  local now
+  now=$(date +%s)
+  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
+    die 75 "timed out after ${DEADLINE_FRESH} s waiting for healthy hosts: ${LAST_STATE}" \
+      'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
+  fi
+}
+
+# Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
+# must also answer itself, or have reported since the given Unix time.
+probe_hosts() {
+  local since="$1"
+  local statuses host state updated_at reported api_state
+  statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
+  for host in "${@:2}"; do
+    read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
+    if [[ "${state}" != 'healthy' ]]; then
+      echo "${host} is ${state}"
+      return
     fi
-    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+    if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
+    if [[ "${api_state}" != 'serving' ]]; then
+      echo "${host} has not reported since ${updated_at}"
+      return
+    fi
+  done
+  echo healthy
+}
+
+# The Control Plane lists a host whose clock is 30 s off as unreachable.
+require_synchronized_clock() {
+  local header remote_time local_time skew
+  header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') || true
+  if [[ -z "${header}" ]]; then die 75 "${RECOVERY_API} does not answer" 'run this script again in a minute'; fi
+  remote_time=$(date -d "${header}" +%s)
+  local_time=$(date +%s)
+  skew=$((remote_time - local_time))
+  if ((${skew#-} > 15)); then
+    die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
+      'synchronize them, then run this script again'
+  fi
+}
+
+require_api_certificates() {
+  local argument
+  for argument in "${API_TLS[@]}"; do
+    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
+      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
+    fi
   done
 }
 
-# Like poll_until, but exits when the time is up.
-wait_for() {
-  local limit="$1" subject="$2"
-  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
 }
 
-die_waiting() {
-  local limit="$1" subject="$2"
-  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
-# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
-use_bundled_tools() {
-  local architecture expected found folder
-  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
-  architecture=$(uname -m)
-  architecture="${architecture/#x86_64/amd64}"
-  architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 
-  for folder in "${SELF%/*}"{,/..,/../..}; do
-    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
-      continue
-    fi
-    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
-      || [[ "${found}" != "${expected}" ]]; then
-      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-    fi
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
-    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
-    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
-    return
-  done
-  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+# Prints the lines of get_members that belong to a server.
+get_members_of() {
+  local host="$1"
+  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+    '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
-require_executable_tools() {
+# Prints voter, learner, absent or unknown.
+probe_membership() {
+  local host="$1"
+  local entry role
+  if entry=$(get_members_of "${host}" 2>/dev/null); then
+    read -r _ _ role _ <<<"${entry}"
+    echo "${role:-absent}"
+  else
+    echo unknown
+  fi
+}
+
+# Removes what a failed join has left in the member list, because it blocks every later join.
+remove_stale_learner() {
+  local host="$1"
+  local ids id
+  ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
+  # Rarely: a failed join has left a learner
+  # Change: etcdctl member remove <learner>
+  for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
+}
+
+report_fault_tolerance() {
+  local count
+  count=$(get_voters | wc -l)
+  info "${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  if ((count == 2)); then
+    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
+  fi
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
   local directory="$1"
-  local unusable
-  unusable=$(find "${directory}" ! -executable)
-  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
-    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
-      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
 
-require_commands() {
-  local name
-  for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
-  done
-}
-
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
-require_version() {
-  local minimum="$1" name="$2"
-  local version
-  version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
-    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
-  fi
-}
-
-get_tool_version() {
-  local text
-  text=$("$@" 2>/dev/null) || text=''
-  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
-}
-
-# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
-require_base_tools() {
-  require_version 1.6 jq --version
-  require_version 1.1 openssl version
-  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
-    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
-  fi
-}
-
-# Prints the version of the Control Plane at an API URL, or "unknown".
-get_api_version() {
-  local url="$1"
-  api_request 5 -f "${url}/v1/version" | jq -ner 'input.version | strings' 2>/dev/null || echo unknown
-}
-
-# Prints a number that orders minor releases, or 0 for a development build.
-get_release_number() {
-  local version="$1"
-  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
-    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
-  else
-    echo 0
-  fi
-}
-
-# Refuses a Control Plane of an older release than the one that wrote the data, and warns about any other difference.
-require_compatible_version() {
-  local subject="$1" actual="$2" origin="$3" expected="$4"
-  local actual_number expected_number
-  actual_number=$(get_release_number "${actual}")
-  expected_number=$(get_release_number "${expected}")
-  if ((expected_number == 0 || actual_number == expected_number)); then
-    return
-  elif ((actual_number == 0)); then
-    warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
-  elif ((actual_number > expected_number)); then
-    warn "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
-  else
-    die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
-      "change it to ${expected}, then run this script again"
-  fi
-}
-
-# Requires that the Control Plane at an API URL can join the recovered cluster.
-require_joinable_version() {
-  local url="$1"
-  local actual expected
-  actual=$(get_api_version "${url}")
-  expected=$(get_api_version "${RECOVERY_API}")
-  require_compatible_version "${url}" "${actual}" "${RECOVERY_HOST}" "${expected}"
-}
-
-require_movable_instances() {
-  local directories directory
-  directories=$(list_instance_directories)
-  while IFS= read -r directory; do
-    if [[ -n "${directory}" ]] && mountpoint -q -- "${directory}"; then
-      die 78 "${directory} holds a dropped database instance, and is a mount point" \
-        'unmount it and remove the empty directory, then run this script again'
-    fi
-  done <<<"${directories}"
-}
-
-# They stay next to where they were, because databases often have a file system of their own.
-set_old_instances_aside() {
-  local listing directory target
-  local -a directories
-  listing=$(list_instance_directories)
-  mapfile -t directories < <(printf '%s' "${listing}")
-  for directory in "${directories[@]}"; do
-    target="${directory%/*}/.before-${RECOVERY_ID}"
-    stop_old_instance "${directory##*/}"
-    if [[ -e "${directory}" ]]; then
-      run mkdir -p -- "${target}"
-      # Change: mv <an old instance's directory> <next to it>/.before-${RECOVERY_ID}/...
-      run mv -T -- "${directory}" "${target}/${directory##*/}"
-      info "Moved ${directory} to ${target}"
-    fi
-    forget_old_instance "${directory##*/}"
-  done
-}
-
-# Reads paths inside a container, and prints where its mounts put them on this host.
-map_container_paths() {
-  local mounts="$1"
-  jq -Rr --argjson mounts "${mounts}" '. as $path
-    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
-    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+record_machine_id() {
+  if [[ -n "${MACHINE_ID}" ]]; then run write_file plan-recovery/machine-id </etc/machine-id; fi
 }
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
@@ -1218,6 +982,343 @@ release_service() {
     for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
   fi
   run docker_retry service update "${changes[@]}" --detach "${service}"
+}
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
+
+# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
+set_service_address() {
+  local host="$1" service="$2"
+  local settings setting
+  local -a changes=()
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
+    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
+      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+        | from_entries) as $old
+      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+      | .PGEDGE_PEER_ADDRESSES //= [$address]
+      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
+  if [[ -z "${settings}" ]]; then return 0; fi
+  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
+  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
+  run docker_retry service update --detach "${changes[@]}" "${service}"
+}
+
+# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
+has_stale_swarm_address() {
+  local address docker_root
+  is_relocating || return 1
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir)
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || return 1
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! has_address "${address}"
+} 2>/dev/null
+
+leave_swarm() {
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
+  run docker_retry swarm leave --force
+}
+
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Pins a service to the node of a replacement machine, and drops the node that it replaces.
+pin_service() {
+  local service="$1" node="$2"
+  local old_node constraints constraint
+  local -a changes=()
+  old_node=$(get_pinned_node "${service}")
+  if [[ "${old_node}" == "${node}" ]]; then return; fi
+  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
+  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
+    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
+      changes+=(--constraint-rm "${constraint}")
+    fi
+  done <<<"${constraints}"
+  # Change: docker service update ... --constraint-add node.id==<node> ${service}
+  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
+  if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
+    # Irreversible: docker node demote <old node>
+    run docker_once node demote "${old_node}" || true
+    # Irreversible: docker node rm --force <old node>
+    run docker_once node rm --force "${old_node}" || true
+  fi
+}
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
+require_service_as_planned() {
+  local container sources environment config
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then return; fi
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if ! has_data_dir_among "${sources}"; then
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+has_data_dir_among() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}")
+  while IFS= read -r source; do
+    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
+stop_service() {
+  # Change: docker service scale ${SERVICE}=0
+  run docker_retry service scale --detach "${SERVICE}=0"
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
+  kill_containers
+}
+
+# While Swarm replaces a task, it can miss that the service was scaled down, and would start the task 5 s later.
+cancel_tasks() {
+  local tasks
+  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
+  if [[ -z "${tasks}" ]]; then
+    echo stopped
+  else
+    run docker_once service scale --detach "${SERVICE}=0"
+    echo scheduled
+  fi
+}
+
+# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+kill_containers() {
+  local containers id
+  containers=$(get_containers)
+  # Change: docker kill <container> (of ${SERVICE})
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
+}
+
+# An earlier recovery may have left a hold on it.
+# Change: docker service update --replicas 1 ... ${SERVICE}
+start_service() { release_service "${SERVICE}" --replicas 1; }
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+set_marker() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run sync -- "${RUN_DIR}"
+}
+
+is_abandoned() { has_marker undone || has_marker superseded; }
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
+# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+select_latest_run() {
+  local directory latest=1
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
+
+require_no_partial_rollback() {
+  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
+    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
+  fi
+}
+
+# Begins a recovery under a new ID, unless it has begun. PLAN-N alone can repeat on a rebuilt machine.
+begin_own_run() {
+  local suffix
+  if has_marker id; then
+    RECOVERY_ID=$(<"${RUN_DIR}/id")
+  else
+    suffix=$(openssl rand -hex 6)
+    RECOVERY_ID="${RUN_DIR##*/}.${suffix}"
+  fi
+  begin_run
+}
+
+is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
+
+# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
+begin_run() {
+  local directory suffix
+  if is_current_run; then return; fi
+  if has_marker id; then
+    suffix=$(openssl rand -hex 4)
+    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+  fi
+  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
+    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
+      run touch -- "${directory}/superseded"
+    fi
+  done
+  run mkdir -p -- "${RUN_DIR}"
+  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
+}
+
+open_gate() {
+  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
+  run sync -- plan-recovery/joined
+}
+
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+
+# Prints the version of the Control Plane at an API URL, or "unknown".
+get_api_version() {
+  local url="$1"
+  api_request 5 -f "${url}/v1/version" | jq -ner 'input.version | strings' 2>/dev/null || echo unknown
+}
+
+# Prints a number that orders minor releases, or 0 for a development build.
+get_release_number() {
+  local version="$1"
+  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
+    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
+  else
+    echo 0
+  fi
+}
+
+# Refuses a Control Plane of an older release than the one that wrote the data, and warns about any other difference.
+require_compatible_version() {
+  local subject="$1" actual="$2" origin="$3" expected="$4"
+  local actual_number expected_number
+  actual_number=$(get_release_number "${actual}")
+  expected_number=$(get_release_number "${expected}")
+  if ((expected_number == 0 || actual_number == expected_number)); then
+    return
+  elif ((actual_number == 0)); then
+    warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
+  elif ((actual_number > expected_number)); then
+    warn "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
+  else
+    die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
+      "change it to ${expected}, then run this script again"
+  fi
+}
+
+# Requires that the Control Plane at an API URL can join the recovered cluster.
+require_joinable_version() {
+  local url="$1"
+  local actual expected
+  actual=$(get_api_version "${url}")
+  expected=$(get_api_version "${RECOVERY_API}")
+  require_compatible_version "${url}" "${actual}" "${RECOVERY_HOST}" "${expected}"
 }
 
 # Finds out whether this machine is in the recovery host's Swarm, and sets SWARM_MEMBERSHIP to member, foreign or
@@ -1370,43 +1471,137 @@ probe_recovery_node() {
   docker_once node inspect "${node}" | jq -ner 'input[0].Status.State | strings' || echo unknown
 } 2>/dev/null
 
-apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
-
-# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
-set_service_address() {
-  local host="$1" service="$2"
-  local settings setting
-  local -a changes=()
-  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
-    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
-      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
-        | from_entries) as $old
-      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
-      | .PGEDGE_PEER_ADDRESSES //= [$address]
-      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
-  if [[ -z "${settings}" ]]; then return 0; fi
-  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
-  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
-  run docker_retry service update --detach "${changes[@]}" "${service}"
+# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
+# address from which it reaches a server.
+get_advertise_address() {
+  local address ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    for ip_address in $(get_ip_addresses "${address}" || true); do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
 }
 
-# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
-has_stale_swarm_address() {
-  local address docker_root
-  is_relocating || return 1
-  address=$(get_docker_info .Swarm.NodeAddr)
-  if [[ -z "${address}" ]]; then
-    docker_root=$(get_docker_info .DockerRootDir)
-    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
-      || return 1
-    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
-  fi
-  is_ip_address "${address}" && ! has_address "${address}"
-} 2>/dev/null
+has_image() {
+  local image="$1"
+  docker_once image inspect "${image}" >/dev/null 2>&1
+}
 
-leave_swarm() {
-  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
-  run docker_retry swarm leave --force
+# The daemon asks, because it has the proxy and the registry settings that a pull would use.
+is_in_registry() {
+  local image="$1"
+  http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
+}
+
+# Another host may have moved to this address, or have been added at it.
+require_free_address() {
+  local owner
+  if ! has_moved "${HOST}"; then return 0; fi
+  owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
+    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
+  if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
+    die 78 "${ADDRESS} is the address of ${owner}" "give ${HOST} an address of its own"
+  fi
+}
+
+# Sets RUN_DIR on a host that cannot log in to ask which recovery this is: an unfinished attempt, or a new one.
+select_run_to_join() {
+  select_latest_run
+  require_no_partial_rollback
+  if is_abandoned || compgen -G "${RUN_DIR}/*.done" >/dev/null; then select_next_run; fi
+}
+
+# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
+has_joined() {
+  local host="$1" api_url="$2"
+  local state api_state
+  state=$(get_host_field "${host}" .status.state)
+  if [[ "${state}" != 'healthy' ]]; then return 1; fi
+  api_state=$(probe_api "${api_url}")
+  [[ "${api_state}" == 'serving' ]]
+}
+
+require_unregistered() {
+  local host="$1"
+  if is_registered "${host}"; then
+    die 78 "the cluster still has a host entry for ${host}" \
+      "if ${host} has its data, run bash recover.sh there. If it is a new machine, ${REJOIN_ADVICE}"
+  fi
+}
+
+clear_host() {
+  begin_own_run
+  record_machine_id
+  set_marker cleared
+  set_aside "$@"
+}
+
+# The join token is passed on unchanged, because its format differs between releases.
+join_cluster() {
+  local api_url="$1"
+  local http_status
+  wait_for "${DEADLINE_API}" "the API at ${api_url}" uninitialized probe_api "${api_url}"
+  require_joinable_version "${api_url}"
+  if ! api_get /v1/cluster/join-token >"${SCRATCH}/join-token"; then
+    die 75 "${RECOVERY_API} returned no join token" 'run this script again in a minute'
+  fi
+  # Change: POST <the API of the joining host>/v1/cluster/join
+  run api_request "${DEADLINE_JOIN}" -S -w '\n%{http_code}' -H 'Content-Type: application/json' \
+    --data-binary "@${SCRATCH}/join-token" "${api_url}/v1/cluster/join" || true
+  http_status=$(tail -n 1 -- "${SCRATCH}/output")
+  if [[ "${http_status}" != 204 ]]; then
+    die 75 "the join failed: $(<"${SCRATCH}/output")" \
+      "make sure that every voting member is up, and run this script again. If a member or peer URL already exists, ${REJOIN_ADVICE}"
+  fi
+}
+
+verify_rejoined_server() {
+  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" voter probe_membership "${HOST}"
+  wait_for_healthy_hosts "${HOST}"
+  report_fault_tolerance
+}
+
+report_split_brain() {
+  local host="$1"
+  warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
+  info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
+}
+
+require_movable_instances() {
+  local directories directory
+  directories=$(list_instance_directories)
+  while IFS= read -r directory; do
+    if [[ -n "${directory}" ]] && mountpoint -q -- "${directory}"; then
+      die 78 "${directory} holds a dropped database instance, and is a mount point" \
+        'unmount it and remove the empty directory, then run this script again'
+    fi
+  done <<<"${directories}"
+}
+
+# They stay next to where they were, because databases often have a file system of their own.
+set_old_instances_aside() {
+  local listing directory target
+  local -a directories
+  listing=$(list_instance_directories)
+  mapfile -t directories < <(printf '%s' "${listing}")
+  for directory in "${directories[@]}"; do
+    target="${directory%/*}/.before-${RECOVERY_ID}"
+    stop_old_instance "${directory##*/}"
+    if [[ -e "${directory}" ]]; then
+      run mkdir -p -- "${target}"
+      # Change: mv <an old instance's directory> <next to it>/.before-${RECOVERY_ID}/...
+      run mv -T -- "${directory}" "${target}/${directory##*/}"
+      info "Moved ${directory} to ${target}"
+    fi
+    forget_old_instance "${directory##*/}"
+  done
 }
 
 list_instance_directories() {
@@ -1434,201 +1629,6 @@ probe_instance_container() {
 
 # Nothing on a Swarm host would start an instance by itself.
 forget_old_instance() { :; }
-
-# Prints the node ID in a service's constraints, or nothing.
-get_pinned_node() {
-  local service="$1"
-  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
-}
-
-# Pins a service to the node of a replacement machine, and drops the node that it replaces.
-pin_service() {
-  local service="$1" node="$2"
-  local old_node constraints constraint
-  local -a changes=()
-  old_node=$(get_pinned_node "${service}")
-  if [[ "${old_node}" == "${node}" ]]; then return; fi
-  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
-  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
-    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
-      changes+=(--constraint-rm "${constraint}")
-    fi
-  done <<<"${constraints}"
-  # Change: docker service update ... --constraint-add node.id==<node> ${service}
-  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
-  if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
-    # Irreversible: docker node demote <old node>
-    run docker_once node demote "${old_node}" || true
-    # Irreversible: docker node rm --force <old node>
-    run docker_once node rm --force "${old_node}" || true
-  fi
-}
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) echo unknown ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  fi
-}
-
-# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
-# address from which it reaches a server.
-get_advertise_address() {
-  local address ip_address
-  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    for ip_address in $(get_ip_addresses "${address}" || true); do
-      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
-      if [[ "${address}" == "${ADDRESS}" ]]; then
-        echo "${ip_address}"
-      else
-        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
-      fi
-      return
-    done
-  done
-  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
-}
-
-require_service_manager() { require_commands 'docker'; }
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
-require_service_as_planned() {
-  local container sources environment config
-  container=$(get_latest_container)
-  if [[ -z "${container}" ]]; then return; fi
-  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if ! has_data_dir_among "${sources}"; then
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
-  fi
-  environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  config=$(get_config_path "${container}")
-  require_planned_ports "${SERVICE}" "${environment}" "${config}"
-}
-
-# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
-require_planned_ports() {
-  local subject="$1" environment="$2" config="$3"
-  local key variable port
-  local -A planned=([http.port]="${API_URL##*:}")
-  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
-  if is_one_of "${HOST}" "${SERVERS[@]}"; then
-    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
-  fi
-  for key in "${!planned[@]}"; do
-    variable="PGEDGE_${key/./__}"
-    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
-    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
-      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
-        'correct the inventory, and compile again'
-    fi
-  done
-}
-
-# Prints where a container's configuration file is on this host, or nothing.
-get_config_path() {
-  local container="$1"
-  local path mounts
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
-  if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  map_container_paths "${mounts}" <<<"${path}"
-}
-
-has_data_dir_among() {
-  local sources="$1"
-  local data_dir source resolved
-  data_dir=$(realpath -m -- "${DATA_DIR}")
-  while IFS= read -r source; do
-    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
-  done <<<"${sources}"
-  return 1
-}
-
-# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
-stop_service() {
-  # Change: docker service scale ${SERVICE}=0
-  run docker_retry service scale --detach "${SERVICE}=0"
-  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
-  kill_containers
-}
-
-# While Swarm replaces a task, it can miss that the service was scaled down, and would start the task 5 s later.
-cancel_tasks() {
-  local tasks
-  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
-  if [[ -z "${tasks}" ]]; then
-    echo stopped
-  else
-    run docker_once service scale --detach "${SERVICE}=0"
-    echo scheduled
-  fi
-}
-
-# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
-kill_containers() {
-  local containers id
-  containers=$(get_containers)
-  # Change: docker kill <container> (of ${SERVICE})
-  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
-  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
-}
-
-# An earlier recovery may have left a hold on it.
-# Change: docker service update --replicas 1 ... ${SERVICE}
-start_service() { release_service "${SERVICE}" --replicas 1; }
-
-has_image() {
-  local image="$1"
-  docker_once image inspect "${image}" >/dev/null 2>&1
-}
-
-# The daemon asks, because it has the proxy and the registry settings that a pull would use.
-is_in_registry() {
-  local image="$1"
-  http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
-}
 
 # ---- runtime: the same in every script
 

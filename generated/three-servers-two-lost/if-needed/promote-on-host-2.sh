@@ -25,29 +25,29 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1312   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1314   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#     963   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#     965   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
 #   promote_held_nodes:
-#     859   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#     861   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#     864   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#     866   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    1372   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    1398   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1249   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1251   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1193   etcdctl user grant-role instance-<instance> ...
-#    1195   etcdctl del plan-recovery/quarantine/<instance>
-#    1312   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1314   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1048   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#     896   etcdctl del plan-recovery/holds/<node>
-#    1128   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1130   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    1385   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1128   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1130   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#     883 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#    1032   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
+#    1034   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
+#    1037   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
+#    1039   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
+#     993   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
+#    1019   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
+#    1422   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
+#    1424   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
+#    1366   etcdctl user grant-role instance-<instance> ...
+#    1368   etcdctl del plan-recovery/quarantine/<instance>
+#     963   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#     965   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    1221   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
+#    1069   etcdctl del plan-recovery/holds/<node>
+#    1301   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
+#    1303   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
+#    1006   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
+#    1301   etcdctl put plan-recovery/quarantine/<instance> ...
+#    1303   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
+#    1056 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -146,113 +146,6 @@ require_no_held_nodes() {
 
 # ---- functions
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the body of a successful GET on the recovery host, or fails.
-api_get() {
-  local path="$1"
-  api_request 15 -f "${RECOVERY_API}${path}"
-}
-
-# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
-api_query() {
-  local path="$1" jq_arguments=("${@:2}")
-  local body result
-  body=$(api_get "${path}") || return
-  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
-    debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 1
-  fi
-  printf '%s\n' "${result}"
-}
-
-# Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
-
-is_registered() {
-  local host="$1"
-  is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
-  require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
-require_credentials() {
-  local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -266,34 +159,6 @@ write_file() {
   sync -- "${path}.new"
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
-}
-
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-etcdctl_within() {
-  local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
-}
-
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
 # Succeeds if the first argument equals one of the others.
@@ -312,30 +177,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
 }
 
 # Prints the IP addresses of a host name or address.
@@ -381,124 +222,6 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
-learn_new_addresses() {
-  local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
-  while read -r host state addresses; do
-    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
-    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
-    known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${entries}"
-}
-
-# A host name follows its host by itself.
-are_new_addresses() {
-  local addresses="$1" known="$2"
-  local address
-  for address in ${addresses}; do
-    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
-  done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -579,11 +302,6 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
-}
-
-exit_already_done() {
-  info "Already done. Next: ${NEXT}"
-  exit 0
 }
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
@@ -718,6 +436,361 @@ require_base_tools() {
   fi
 }
 
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
 # They include private keys.
 get_database_resources() {
@@ -783,6 +856,8 @@ get_instance_directory() {
   get_database_resources "${database}" | jq -er --arg id "${instance}-data" '.["filesystem.dir"][$id].full_path'
 }
 
+get_hold_name() { echo plan-recovery-hold; }
+
 # Prints SQL that returns the state of an instance:
 #   is_primary, timeline, position   where it is in its WAL
 #   history      a checksum of its timeline's history, because two instances can give one number to different timelines
@@ -846,7 +921,105 @@ probe_commits() {
     FROM jsonb_each_text('${commits}')"
 }
 
-get_hold_name() { echo plan-recovery-hold; }
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# network, so psql runs there with an instance's certificate, as Spock does.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local resources connection containers
+  local -a psql_command
+  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
+  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
+    | "host=\(.PeerHost) port=\(.PeerPort) "
+      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
+    <<<"${resources}") || return
+  psql_command=(env "PGDATABASE=${database_name}"
+    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  if [[ -n "${containers}" ]]; then
+    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  else
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
+  fi
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data. Ordinary containers cannot attach to a database's network.
+run_beside_instance() (
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
+  local -a options
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+)
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
+}
+
+# Prints the host on which a script can restart an instance.
+get_controlling_host() { echo "${RECOVERY_HOST}"; }
+
+get_instance_service() {
+  local instance="$1"
+  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
+}
+
+scale_instance() {
+  local instance="$1" replicas="$2"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service scale <Postgres service>=${replicas}
+  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
+}
+
+start_instance() {
+  local instance="$1"
+  scale_instance "${instance}" 1
+}
+
+restart_instance() {
+  local instance="$1"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service update --force ... <Postgres service>
+  run docker_once service update --force --detach --no-resolve-image "${service}"
+}
+
+# Runs the pg_waldump of the instance's own image, with its data mounted read-only.
+read_wal() {
+  local instance="$1" directory="$2" options=("${@:3}")
+  local database id image mount
+  database=$(jq -r .database <<<"${instance}")
+  id=$(jq -r .id <<<"${instance}")
+  image=$(get_database_resources "${database}" \
+    | jq -er --arg id "${id}" '.["swarm.postgres_service_spec"][$id].spec.TaskTemplate.ContainerSpec.Image') || return 2
+  mount=$(jq -nr --arg source "source=${directory}" '["type=bind", $source, "target=/opt/pgedge/data", "readonly"] | @csv')
+  # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
+  docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
+    --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
+}
 
 # Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
 hold_node() {
@@ -1269,179 +1442,6 @@ resume_stopped_instances() {
     run rm -- "${file}"
   done
 }
-
-# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# network, so psql runs there with an instance's certificate, as Spock does.
-query_instance() {
-  local database="$1" instance="$2" database_name="$3" sql="$4"
-  local resources connection containers
-  local -a psql_command
-  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
-  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
-    | "host=\(.PeerHost) port=\(.PeerPort) "
-      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
-    <<<"${resources}") || return
-  psql_command=(env "PGDATABASE=${database_name}"
-    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
-    --filter "label=pgedge.database.id=${database}") || return
-  if [[ -n "${containers}" ]]; then
-    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
-  else
-    # Rarely: the database has no instance on this host
-    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
-  fi
-}
-
-# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
-# and certificates but not its data. Ordinary containers cannot attach to a database's network.
-run_beside_instance() (
-  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
-  local -a options
-  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
-    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
-      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
-        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
-      .ContainerSpec.Image') || return
-  mapfile -t options <<<"${option_lines}"
-
-  exec {lock}>"${SCRATCH}/${service}.lock"
-  flock "${lock}" # a database's queries take turns with the one service
-  # Change: docker service rm ${service}
-  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
-  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
-  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
-    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" || status=$?
-  docker_retry service rm "${service}" >/dev/null
-  return "${status}"
-)
-
-probe_service_task() {
-  local service="$1"
-  local state
-  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
-  echo "${state%% *}"
-}
-
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + DEADLINE_SWARM))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# For probes. Docker itself takes 20 s to give up on finding a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Prints the host on which a script can restart an instance.
-get_controlling_host() { echo "${RECOVERY_HOST}"; }
-
-get_instance_service() {
-  local instance="$1"
-  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
-}
-
-scale_instance() {
-  local instance="$1" replicas="$2"
-  local service
-  service=$(get_instance_service "${instance}")
-  # Change: docker service scale <Postgres service>=${replicas}
-  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
-}
-
-start_instance() {
-  local instance="$1"
-  scale_instance "${instance}" 1
-}
-
-restart_instance() {
-  local instance="$1"
-  local service
-  service=$(get_instance_service "${instance}")
-  # Change: docker service update --force ... <Postgres service>
-  run docker_once service update --force --detach --no-resolve-image "${service}"
-}
-
-# Runs the pg_waldump of the instance's own image, with its data mounted read-only.
-read_wal() {
-  local instance="$1" directory="$2" options=("${@:3}")
-  local database id image mount
-  database=$(jq -r .database <<<"${instance}")
-  id=$(jq -r .id <<<"${instance}")
-  image=$(get_database_resources "${database}" \
-    | jq -er --arg id "${id}" '.["swarm.postgres_service_spec"][$id].spec.TaskTemplate.ContainerSpec.Image') || return 2
-  mount=$(jq -nr --arg source "source=${directory}" '["type=bind", $source, "target=/opt/pgedge/data", "readonly"] | @csv')
-  # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
-  docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
-    --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
-}
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) echo unknown ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  fi
-}
-
-require_service_manager() { require_commands 'docker'; }
 
 # ---- runtime: the same in every script
 

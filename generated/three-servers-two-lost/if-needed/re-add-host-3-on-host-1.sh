@@ -30,25 +30,25 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   rebuild_database:
-#    2412   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    2414   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    1916 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2260 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2269   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#     893   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1719 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2260 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2269   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#     893   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
-#     893   etcdctl put plan-recovery/removed/$database
-#    1746   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2260 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2269   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    2092   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
+#    1325   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    1327   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
+#    1834 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
+#    2057 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#    2066   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
+#     978   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
+#    1637 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
+#    2057 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#    2066   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
+#     978   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
+#     978   etcdctl put plan-recovery/removed/$database
+#    1664   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
+#    2057 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
+#    2066   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
+#    1894   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
 #   verify_databases:
-#    2412   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2414   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2017   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#    1325   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
+#    1327   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#    2415   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -143,137 +143,6 @@ apply() {
 
 # ---- functions
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the body of a successful GET on the recovery host, or fails.
-api_get() {
-  local path="$1"
-  api_request 15 -f "${RECOVERY_API}${path}"
-}
-
-# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
-api_query() {
-  local path="$1" jq_arguments=("${@:2}")
-  local body result
-  body=$(api_get "${path}") || return
-  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
-    debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 1
-  fi
-  printf '%s\n' "${result}"
-}
-
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
-
-# Sets HOST_ENTRIES, for is_registered and get_host_field.
-load_host_entries() {
-  if ! HOST_ENTRIES=$(get_host_entries); then
-    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
-      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
-  fi
-  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-  learn_new_addresses
-  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
-}
-
-# Prints a field of a host entry, given as a jq path, or nothing.
-get_host_field() {
-  local host="$1" path="$2"
-  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
-}
-
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
-  require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
-require_credentials() {
-  local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -287,49 +156,6 @@ write_file() {
   sync -- "${path}.new"
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
-}
-
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-etcdctl_within() {
-  local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
-get_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
-
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
-}
-
-# etcdctl has no exit status for this.
-is_login_denied() {
-  local error="$1"
-  [[ "${error}" == *'authentication failed'* ]]
 }
 
 # Succeeds if the first argument equals one of the others.
@@ -348,30 +174,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
 }
 
 # Prints the IP addresses of a host name or address.
@@ -434,124 +236,6 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
-learn_new_addresses() {
-  local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
-  while read -r host state addresses; do
-    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
-    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
-    known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${entries}"
-}
-
-# A host name follows its host by itself.
-are_new_addresses() {
-  local addresses="$1" known="$2"
-  local address
-  for address in ${addresses}; do
-    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
-  done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -634,57 +318,16 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-exit_already_done() {
-  info "Already done. Next: ${NEXT}"
-  exit 0
-}
-
-get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
-
-# Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
-# Reading it also proves that the cluster accepts this host's certificate and password.
-require_restored_cluster() {
-  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
-  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
-  if ! RECOVERY_ID=$(get_published_recovery_id 2>"${SCRATCH}/error"); then
-    require_accepted_login "$(<"${SCRATCH}/error")"
-    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
-  fi
-  if [[ ! "${RECOVERY_ID}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]]; then
-    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
-      "${finish}. If quorum was never lost, just start the hosts that are down"
-  fi
-  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  require_matching_incident
-}
-
-require_accepted_login() {
-  local error="$1"
-  if is_login_denied "${error}"; then
-    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
-  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
-    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
-      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
-  fi
-}
-
-require_matching_incident() {
-  local number="${RUN_DIR##*-}"
-  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
-    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
-  fi
+# Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
+fill_sql() {
+  local sql variable value quote="'"
+  IFS= read -rd '' sql || true
+  for variable in "$@"; do
+    value="${variable#*=}"
+    value="${value//"${quote}"/"${quote}${quote}"}"
+    sql="${sql//":${quote}${variable%%=*}${quote}"/"${quote}${value}${quote}"}"
+  done
+  printf '%s' "${sql}"
 }
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
@@ -816,6 +459,448 @@ require_base_tools() {
   require_version 1.1 openssl version
   if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
+}
+
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+learn_new_addresses() {
+  local entries host state addresses known
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  while read -r host state addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${entries}"
+}
+
+# A host name follows its host by itself.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+
+# Sets HOST_ENTRIES, for is_registered and get_host_field.
+load_host_entries() {
+  if ! HOST_ENTRIES=$(get_host_entries); then
+    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  learn_new_addresses
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# etcdctl has no exit status for this.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+require_credentials() {
+  local directory="$1" fix="$2"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
+require_service_manager() { require_commands 'docker'; }
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+
+# Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
+# Reading it also proves that the cluster accepts this host's certificate and password.
+require_restored_cluster() {
+  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
+  if ! RECOVERY_ID=$(get_published_recovery_id 2>"${SCRATCH}/error"); then
+    require_accepted_login "$(<"${SCRATCH}/error")"
+    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
+  fi
+  if [[ ! "${RECOVERY_ID}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]]; then
+    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
+      "${finish}. If quorum was never lost, just start the hosts that are down"
+  fi
+  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
+  require_matching_incident
+}
+
+require_accepted_login() {
+  local error="$1"
+  if is_login_denied "${error}"; then
+    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
+  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
+    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
+      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
+  fi
+}
+
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
   fi
 }
 
@@ -1030,132 +1115,9 @@ probe_task() {
     || echo unknown
 }
 
-# Prints jq definitions that judge one node's instances. Each finding has a text and one of these kinds:
-#   problem      it is broken
-#   unknown      it could not be verified
-#   excused      it could not be verified, for a reason that the operator knows of
-# A finding with `repair` also means that rows may be missing, even after its cause has been fixed. One that
-# `is_final` is reported at once, because waiting could only hide it.
-get_instance_rules() {
-  # shellcheck disable=SC2016  # jq variables
-  printf '%s\n' '
-    def problem($text): {kind: "problem", $text};
-    def unknown($text): {kind: "unknown", $text};
-    def excused($text): {kind: "excused", $text};
-    def listed($ids): IN(.id; $ids / "\n" | .[]);
-
-    def judge_silence($has_primary):
-      if listed($quarantined) then problem("\(.id) is waiting for its data to be checked: run bash recover.sh on \(.host_id)")
-      elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
-      elif listed($failed) then excused("\(.id) had failed before the recovery")
-      elif listed($lost) and $has_primary then
-        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --writes-paused")
-      elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
-      elif .status | IN("available", "backing_up") then
-        unknown("could not query \(.id) from \($host): plan-recovery/log says why")
-      else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
-
-    def judge_replica($primary):
-      if .is_contained == false then
-        problem("\(.id) has commits that its primary \($primary.id) lacks: see Databases in the manual")
-        + {is_final: true, repair: "\(.id) had commits that its primary \($primary.id) lacked"}
-      elif IN(.id; $primary.state.replicas[]) | not then
-        problem("\(.id) does not stream from \($primary.id): check Patroni on \(.host_id)")
-      elif .has_caught_up == false then problem("\(.id) lacks the latest commits of \($primary.id): it may be catching up")
-      elif .is_contained and .has_caught_up then empty
-      else unknown("could not compare the commits of \(.id) and \($primary.id)") end;
-
-    def judge_archiving:
-      if .state.is_archiving | not then problem("\(.id) has backups, but its archive_command does not run pgBackRest")
-      elif .archived == false then problem("\(.id) cannot archive its WAL: check its Postgres log and its repository")
-      elif .archived then empty
-      else unknown("could not tell whether \(.id) archives its WAL") end;'
-}
-
-# Prints jq definitions that judge the replication between primaries.
-get_replication_rules() {
-  # shellcheck disable=SC2016  # jq variables
-  printf '%s\n' '
-    def judge_subscription($provider; $had_failed):
-      $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
-      | "replication from \($from) to \($to)" as $subject
-      | if all(., $provider; .state.has_spock) | not then problem("\($subject) is missing, because Spock is not installed")
-        elif .spock and $subscription == null then
-          if $had_failed then excused("\($subject) is missing") else problem("\($subject) is missing: update the database") end
-        elif .spock and .received and $provider.spock and $provider.sync_event | not then unknown("could not test \($subject)")
-        elif IN($subscription.slot; $provider.spock.slots[]) | not then
-          problem("\($subject) is down, because \($from) has no slot \($subscription.slot): see Databases in the manual")
-          + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
-        elif .spock.progress[$from].lsn > $provider.sync_event then
-          problem("\($to) is ahead of the WAL of \($from), and skips its changes: see Databases in the manual")
-          + {is_final: true, repair: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"}
-        elif .received[$from].lsn < $provider.first_sync_event then
-          problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
-        else {kind: "proven"} end;
-
-    # A table that is replicated anywhere must be in the same sets everywhere.
-    def judge_tables:
-      map(select(.spock)) | ([.[].spock.tables[]] | unique) as $all
-      | .[] | .node_name as $node | ($all - .spock.tables) | select(. != [])
-      | (.[:3] | map("\(.name) (\(.set))") | join(", ")) + (if length > 3 then " and \(length - 3) more" else "" end)
-      | problem("\($node) does not replicate \(.) as other nodes do: see spock.tables, and spock.repset_add_table")
-        + {repair: "other nodes may be missing rows of \($node), which did not replicate \(.)"};'
-}
-
-# Reads a database and then its evidence, and prints its row of the table. Each argument lists ids, one per line.
-assess_database() {
-  local failed_before="$1" stopped="$2" lost="$3" quarantined="$4" held="$5"
-  local rules
-  rules=$(get_instance_rules && get_replication_rules)
-  # shellcheck disable=SC2016  # jq variables
-  jq -nc --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" \
-    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${rules}"'
-    def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
-    def texts($kind): map(select(.kind == $kind).text);
-
-    input | . as $database | input as $evidence
-    | [.instances[]? | {id, host_id, node_name, error, status: .state} + $evidence[.id]] as $instances
-    | ($instances | map(select(.state.is_primary))) as $primaries
-    | (.state == "failed" and listed($failed)) as $had_failed
-    | [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)
-      | judge_subscription($provider; $had_failed)] as $subscriptions
-    | [$instances[] | select(.state and (.state.is_primary | not)) | .node_name as $node
-      | first($primaries[] | select(.node_name == $node)) as $primary | [judge_replica($primary)]] as $replicas
-
-    | def judge_node:
-        .name as $node | ($instances | map(select(.node_name == $node))) as $members
-        | ($primaries | map(select(.node_name == $node))) as $own
-        | if {id: "\($database.id):\($node)"} | listed($held) then
-            problem("\($node) is held without a primary: run bash recover.sh, which says what it is waiting for")
-          elif $members == [] and $had_failed then empty
-          elif ($own | length) > 1 or ($own == [] and all($members[]; .state)) then
-            problem("\($node) has \($own | length) primaries: check patronictl list on its hosts")
-          elif $own == [] and any($members[]; .state) then unknown("no instance of \($node) that answers is a primary")
-          elif .backup_config // $database.spec.backup_config then $own[] | judge_archiving
-          else empty end;
-      # Since Control Plane 0.11, a stopped instance makes its database degraded.
-      def judge_status:
-        if $had_failed then excused("the database had failed before the recovery")
-        elif .state == "available" or (.state == "degraded" and any($instances[]; .state | not)) then
-          .service_instances[]? | select(.state != "running")
-          | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
-        else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
-
-    [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
-      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries | judge_tables)] as $findings
-    | (.spec.nodes | length) as $nodes
-    | {
-      id,
-      primaries: ($primaries | length | ratio($nodes)),
-      replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
-      replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
-      down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
-      problems: ($findings | texts("problem")),
-      unknowns: ($findings | texts("unknown")),
-      excuses: ($findings | texts("excused")),
-      is_final: any($findings[]; .is_final),
-      new_repairs: [$findings[].repair | values]
-    }'
+is_released() {
+  local database="$1"
+  is_listed "${database}" "${OPTIONS[--release]:-}"
 }
 
 # Prints the databases that are deployed but unknown to the Control Plane.
@@ -1214,6 +1176,8 @@ get_keys_below() {
     | from_entries'
 }
 
+get_hold_name() { echo plan-recovery-hold; }
+
 # Prints SQL that returns the state of an instance:
 #   is_primary, timeline, position   where it is in its WAL
 #   history      a checksum of its timeline's history, because two instances can give one number to different timelines
@@ -1270,12 +1234,13 @@ probe_commits() {
     FROM jsonb_each_text('${commits}')"
 }
 
-# Prints SQL that returns what a node has received from each provider, as {PROVIDER: {...}}:
+# What a node has received from each provider, as {PROVIDER: {...}}:
 #   lsn            the position in the provider's WAL. Spock 6 has renamed its column
 #   committed_at   the last commit according to spock.progress, which can miss the final second
 #   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
-get_progress_query() {
-  echo "WITH applied AS (
+sql_progress() {
+  fill_sql "$@" <<'SQL'
+    WITH applied AS (
       SELECT c.roident, max(c.timestamp) AS at
       FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
         generate_series(greatest(next - 100000, 3), next) AS id,
@@ -1289,35 +1254,106 @@ get_progress_query() {
     JOIN spock.node n ON n.node_id = s.sub_origin
     LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
     LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
-    LEFT JOIN applied a ON a.roident = n.node_id"
+    LEFT JOIN applied a ON a.roident = n.node_id
+SQL
 }
 
-# Prints {node, progress} for each given node. The progress is null if the node could not be queried.
-get_survivor_progress() {
-  local database="$1" database_file="$2" nodes=("${@:3}")
-  local sql name node primary progress
-  sql=$(get_progress_query)
-  name=$(jq -r .spec.database_name "${database_file}")
-  for node in "${nodes[@]}"; do
-    primary=$(jq -r --arg node "${node}" \
-      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
-    if [[ -z "${primary}" ]]; then
-      progress='null'
-    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" \
-      2>"${SCRATCH}/query-error"); then
-      warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
-      progress='null'
-    fi
-    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
-  done
+# Prints the services of all databases as a JSON array, or nothing if there are none.
+get_database_services() {
+  local service_ids
+  local -a services
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
+  if [[ -z "${service_ids}" ]]; then return 0; fi
+  mapfile -t services <<<"${service_ids}"
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
 }
 
-# Reads the output of get_survivor_progress, and prints:
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
+# Prints the databases that have a service in the Swarm or an instance on this host's disk.
+list_deployed_databases() {
+  list_patroni_databases
+  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
+}
+
+describe_stopping_instances() {
+  local database="$1"
+  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+can_query_database() { true; }
+
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# network, so psql runs there with an instance's certificate, as Spock does.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local resources connection containers
+  local -a psql_command
+  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
+  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
+    | "host=\(.PeerHost) port=\(.PeerPort) "
+      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
+    <<<"${resources}") || return
+  psql_command=(env "PGDATABASE=${database_name}"
+    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  if [[ -n "${containers}" ]]; then
+    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  else
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
+  fi
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data. Ordinary containers cannot attach to a database's network.
+run_beside_instance() (
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
+  local -a options
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+)
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
+}
+
+# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
+get_quarantined_instances() {
+  local records
+  records=$(get_keys_below plan-recovery/quarantine/) || return
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+    | select($record and $record.created_at == .created_at) | . + $record'
+}
+
+# Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
 #   source_node   a survivor that has everything the others received from the lost nodes, or null
 #   findings      a sentence for each lost node on which the survivors differ or could not be compared
-compare_progress() {
-  local lost_nodes="$1"
-  jq -sc --arg lost "${lost_nodes}" '
+jq_compare_progress() {
+  jq '
     def names: map(.node) | join(", ");
     def compare($lost):
       map({node} + .progress[$lost]) | (map(.lsn) | max) as $highest
@@ -1336,7 +1372,27 @@ compare_progress() {
         else empty end;
 
     [compare($lost / "," | .[])] as $results
-    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}'
+    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}' "$@"
+}
+
+# Prints {node, progress} for each given node. The progress is null if the node could not be queried.
+get_survivor_progress() {
+  local database="$1" database_file="$2" nodes=("${@:3}")
+  local sql name node primary progress
+  sql=$(sql_progress)
+  name=$(jq -r .spec.database_name "${database_file}")
+  for node in "${nodes[@]}"; do
+    primary=$(jq -r --arg node "${node}" \
+      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
+    if [[ -z "${primary}" ]]; then
+      progress='null'
+    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" \
+      2>"${SCRATCH}/query-error"); then
+      warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
+      progress='null'
+    fi
+    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
+  done
 }
 
 # Prints ready if every node in the request has a primary on one of the request's hosts.
@@ -1349,7 +1405,7 @@ probe_primaries() {
     | if . == [] then "ready" else "no primary on \(join(", "))" end' 2>/dev/null || echo unknown
 }
 
-# Compares the nodes that remain in removal.json, and writes the result of compare_progress to comparison.json.
+# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
 compare_survivors() {
   local database="$1"
   local directory lost_nodes
@@ -1362,7 +1418,8 @@ compare_survivors() {
   if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
     jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: []}'
   else
-    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" | compare_progress "${lost_nodes}"
+    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
+      | jq_compare_progress -sc --arg lost "${lost_nodes}"
   fi >"${directory}/comparison.json"
 }
 
@@ -1386,145 +1443,6 @@ require_equal_survivors() {
       "bring the lost disk back if you can. Otherwise add --accept-divergence ${affected}, and afterwards copy the \
 missing rows from the most complete node with pgEdge ACE (table-diff, then table-repair)"
   fi
-}
-
-get_hold_name() { echo plan-recovery-hold; }
-
-# Prints the evidence about a database, given the API's description of it, as {ID: {SUBJECT: ANSWER}}:
-#   state          see get_state_query
-#   spock          of a primary: see get_spock_query
-#   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
-#   received       of a primary: how far it has got in the WAL of each other node since
-#   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
-#   has_caught_up  of a replica: whether it has the primary's commits
-#   is_contained   of a replica: whether the primary has its latest commits
-collect_evidence() {
-  local database_file="$1"
-  local database name instances primaries sql database_resources
-  database=$(jq -r .id "${database_file}")
-  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
-  database_resources=$(get_database_resources "${database}") || return
-  mkdir -p -- "${SCRATCH}/evidence-${database}"
-  : >>"${SCRATCH}/evidence-${database}/none"
-  name=$(jq -r .spec.database_name "${database_file}")
-  instances=$(jq -r '.instances[]?.id' "${database_file}")
-  sql=$(get_state_query)
-  ask_instances "${database}" "${instances}" state "${name}" "${sql}"
-  primaries=$(get_evidence "${database}" | jq -r 'to_entries[] | select(.value.state.is_primary).key')
-  if jq -e '.spec.nodes | length > 1' "${database_file}" >/dev/null; then
-    collect_replication_evidence "${database}" "${name}" "${primaries}"
-  fi
-  collect_replica_evidence "${database_file}"
-  collect_archive_evidence "${database_file}"
-  get_evidence "${database}"
-}
-
-# Asks all of the instances at once, and adds their answers to the evidence.
-ask_instances() (
-  local database="$1" instances="$2" subject="$3" database_name="$4" sql="$5"
-  local instance
-  for instance in ${instances}; do
-    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
-      | add_evidence "${database}" "${instance}" "${subject}" &
-  done
-  wait
-)
-
-add_evidence() {
-  local database="$1" instance="$2" subject="$3"
-  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' \
-    >>"${SCRATCH}/evidence-${database}/${instance}"
-}
-
-# A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
-# because on a busy database the others never reach the newest.
-get_evidence() {
-  local database="$1"
-  jq -sc 'reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
-    | .[$key].first_sync_event //= $value.sync_event
-    | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' \
-    "${SCRATCH}/evidence-${database}"/*
-}
-
-# Prints SQL that returns a node's replicated tables with their sets, its subscriptions with the slot that each needs on
-# its provider, its own usable slots, and its progress.
-get_spock_query() {
-  local progress
-  progress=$(get_progress_query)
-  echo "SELECT jsonb_build_object(
-    'tables', ARRAY(SELECT jsonb_build_object('name', format('%I.%I', nspname, relname), 'set', set_name)
-      FROM spock.tables WHERE set_name IS NOT NULL),
-    'subscriptions', (SELECT jsonb_object_agg(node_name, jsonb_build_object('slot', sub_slot_name))
-      FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
-    'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
-    'progress', (${progress}))"
-}
-
-# Each node sends a sync event, which writes no user data, and every other node must get past it. Their positions are
-# read first, because one that is ahead of its provider would pass without receiving anything.
-collect_replication_evidence() {
-  local database="$1" name="$2" primaries="$3"
-  local sql
-  sql=$(get_spock_query)
-  ask_instances "${database}" "${primaries}" spock "${name}" "${sql}"
-  ask_instances "${database}" "${primaries}" sync_event "${name}" "SELECT spock.sync_event() - '0/0'"
-  sql=$(get_progress_query)
-  ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
-}
-
-# A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
-collect_replica_evidence() {
-  local database_file="$1"
-  local database pairs primary replica primary_commits replica_commits
-  database=$(jq -r .id "${database_file}")
-  pairs=$(get_evidence "${database}" | jq -r --slurpfile database "${database_file}" '. as $evidence
-    | $database[0].instances // [] | map(. + $evidence[.id] | select(.state | objects)) | group_by(.node_name)[]
-    | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
-    | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"')
-  if [[ -z "${pairs}" ]]; then return 0; fi
-  while read -r primary replica primary_commits replica_commits; do
-    probe_commits "${database}" "${replica}" "${primary_commits}" \
-      | add_evidence "${database}" "${replica}" has_caught_up
-    probe_commits "${database}" "${primary}" "${replica_commits}" \
-      | add_evidence "${database}" "${replica}" is_contained
-  done <<<"${pairs}"
-}
-
-# The archiver's counters say nothing on an idle database, so each primary closes a WAL segment and waits for it.
-collect_archive_evidence() (
-  local database_file="$1"
-  local database primaries instance
-  database=$(jq -r .id "${database_file}")
-  primaries=$(get_evidence "${database}" \
-    | jq -r 'to_entries[] | select(.value.state | .is_primary and .is_archiving).key')
-  for instance in ${primaries}; do
-    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived &
-  done
-  wait
-)
-
-# Prints true, false or null.
-prove_archiving() {
-  local database="$1" instance="$2"
-  local segment
-  segment=$(ask_instance "${database}" "${instance}" postgres 'SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))')
-  if [[ "${segment}" == 'null' ]]; then
-    echo null
-    return
-  fi
-  poll_until "${DEADLINE_ETCD}" "${instance} to archive its WAL" 'true' ask_instance "${database}" "${instance}" postgres \
-    "SELECT to_jsonb(NOT EXISTS (SELECT FROM pg_ls_archive_statusdir()
-      WHERE name LIKE '%.ready' AND name <= '${segment//\"/}.ready'))" || true
-  echo "${LAST_STATE}"
-}
-
-# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
-get_quarantined_instances() {
-  local records
-  records=$(get_keys_below plan-recovery/quarantine/) || return
-  if [[ "${records}" == '{}' ]]; then return 0; fi
-  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
-    | select($record and $record.created_at == .created_at) | . + $record'
 }
 
 require_host_joined() {
@@ -1925,122 +1843,6 @@ add_repair_note() {
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
 }
 
-# Prints the repair notes of a database: those in its file, and the new ones in its row.
-list_repairs() {
-  local row="$1"
-  local file
-  file="${DATA_DIR}/plan-recovery/repairs/$(jq -r .id <<<"${row}")"
-  {
-    if [[ -e "${file}" ]]; then cat -- "${file}"; fi
-    jq -r '.new_repairs[]?' <<<"${row}"
-  } | sort -u | awk -v file="${file}" '{ print }
-    END { if (NR) print "copy the missing rows, between nodes with pgEdge ACE (table-diff, then table-repair), then delete " file }'
-}
-
-# Prints the rows of the final table.
-build_database_report() {
-  local rows row database voters remote_notes follow_ups repairs unknown advice
-  rows=$(prove_databases)
-  if [[ -n "${rows}" ]]; then
-    voters=$(get_voters)
-    remote_notes=$(get_keys_below plan-recovery/repairs/)
-    while read -r row; do
-      database=$(jq -r .id <<<"${row}")
-      follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
-        || die_etcd_unreadable
-      row=$(jq -c --argjson notes "${remote_notes}" \
-        '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
-      repairs=$(list_repairs "${row}")
-      jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
-        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
-    done <<<"${rows}"
-  fi
-  has_marker from-backup || return 0
-  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
-  for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
-    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
-  done
-}
-
-# Formats the rows on standard input, with one line for each thing that is left to do.
-format_database_table() {
-  jq -sr '
-    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-      (.[] | (.problems + .unknowns + .notes) as $items
-        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
-          elif .needs_repair then "REPAIR" else "ok" end,
-          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
-          ($items[1:][] | ["", "", "", "", "", .]))]
-    | (transpose | map(map(length) | max + 2)) as $widths
-    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
-}
-
-# Prints the final table, and sets DATABASE_ROWS.
-report_databases() {
-  local table line down database
-  DATABASE_ROWS=$(build_database_report)
-  if [[ -z "${DATABASE_ROWS}" ]]; then
-    info 'The cluster has no databases'
-    return 0
-  fi
-  if has_marker from-backup; then
-    down=$(jq -r 'select(.down).id' <<<"${DATABASE_ROWS}")
-    for database in ${down}; do print_deletion_commands "${database}"; done
-    DATABASE_ROWS=$(jq -c 'if .down then
-      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
-      else . end' <<<"${DATABASE_ROWS}")
-  fi
-  table=$(format_database_table <<<"${DATABASE_ROWS}")
-  while IFS= read -r line; do info "${line}"; done <<<"${table}"
-}
-
-# A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.
-# Prints a database and a note for each such finding, unless it has been noted.
-list_new_repair_notes() {
-  local notes database note
-  notes=$(jq -r '"\(.id) \(.new_repairs[]?)"' <<<"${DATABASE_ROWS}")
-  if [[ -z "${notes}" ]]; then return 0; fi
-  while read -r database note; do
-    if ! grep -qsxF -- "${note}" "plan-recovery/repairs/${database}"; then echo "${database} ${note}"; fi
-  done <<<"${notes}"
-}
-
-save_repair_notes() {
-  local notes database note keys key
-  notes=$(list_new_repair_notes)
-  if [[ -z "${notes}" ]]; then return 0; fi
-  while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
-  # Notes from other hosts have now moved to the file, which the operator can delete.
-  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --arg saved "${notes}" \
-    'to_entries[] | select(.value | inside($saved)).key')
-  # Change: etcdctl del plan-recovery/repairs/<instance>
-  for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
-}
-
-require_healthy_databases() {
-  local broken unverified unfinished
-  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
-  if [[ -n "${broken}" ]]; then
-    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
-      'follow the table above, then run this script again'
-  fi
-  unverified=$(jq -sr 'map(select(any(.unknowns[]?; .)).id) | join(",")' <<<"${DATABASE_ROWS}")
-  if [[ -n "${unverified}" ]]; then
-    die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
-      "run this script again. If they cannot be queried from ${HOST}, check them yourself and add --skip-verification ${unverified}"
-  fi
-  unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
-  if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
-}
-
-verify_databases() {
-  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has verified them in its preflight checks
-  # Rarely: rows may be missing
-  save_repair_notes
-  require_healthy_databases
-}
-
 # Gives each node of the request on standard input that is copied or restored its own backup settings, with new ids.
 # A failed attempt leaves its stanza behind, so every attempt has other ids.
 assign_new_repositories() {
@@ -2143,11 +1945,6 @@ wait_for_jobs() {
     info "Not finished: ${failed}. The errors are above"
     exit "${result}"
   fi
-}
-
-is_released() {
-  local database="$1"
-  is_listed "${database}" "${OPTIONS[--release]:-}"
 }
 
 # Sends a request and waits for its task. An update can outlast the script, so the next run waits for the same one.
@@ -2270,6 +2067,378 @@ release_database() {
   run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
 }
 
+# Prints jq definitions that judge one node's instances. Each finding has a text and one of these kinds:
+#   problem      it is broken
+#   unknown      it could not be verified
+#   excused      it could not be verified, for a reason that the operator knows of
+# A finding with `repair` also means that rows may be missing, even after its cause has been fixed. One that
+# `is_final` is reported at once, because waiting could only hide it.
+get_instance_rules() {
+  # shellcheck disable=SC2016  # jq variables
+  printf '%s\n' '
+    def problem($text): {kind: "problem", $text};
+    def unknown($text): {kind: "unknown", $text};
+    def excused($text): {kind: "excused", $text};
+    def listed($ids): IN(.id; $ids / "\n" | .[]);
+
+    def judge_silence($has_primary):
+      if listed($quarantined) then problem("\(.id) is waiting for its data to be checked: run bash recover.sh on \(.host_id)")
+      elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
+      elif listed($failed) then excused("\(.id) had failed before the recovery")
+      elif listed($lost) and $has_primary then
+        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --writes-paused")
+      elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
+      elif .status | IN("available", "backing_up") then
+        unknown("could not query \(.id) from \($host): plan-recovery/log says why")
+      else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
+
+    def judge_replica($primary):
+      if .is_contained == false then
+        problem("\(.id) has commits that its primary \($primary.id) lacks: see Databases in the manual")
+        + {is_final: true, repair: "\(.id) had commits that its primary \($primary.id) lacked"}
+      elif IN(.id; $primary.state.replicas[]) | not then
+        problem("\(.id) does not stream from \($primary.id): check Patroni on \(.host_id)")
+      elif .has_caught_up == false then problem("\(.id) lacks the latest commits of \($primary.id): it may be catching up")
+      elif .is_contained and .has_caught_up then empty
+      else unknown("could not compare the commits of \(.id) and \($primary.id)") end;
+
+    def judge_archiving:
+      if .state.is_archiving | not then problem("\(.id) has backups, but its archive_command does not run pgBackRest")
+      elif .archived == false then problem("\(.id) cannot archive its WAL: check its Postgres log and its repository")
+      elif .archived then empty
+      else unknown("could not tell whether \(.id) archives its WAL") end;'
+}
+
+# Prints jq definitions that judge the replication between primaries.
+get_replication_rules() {
+  # shellcheck disable=SC2016  # jq variables
+  printf '%s\n' '
+    def judge_subscription($provider; $had_failed):
+      $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
+      | "replication from \($from) to \($to)" as $subject
+      | if all(., $provider; .state.has_spock) | not then problem("\($subject) is missing, because Spock is not installed")
+        elif .spock and $subscription == null then
+          if $had_failed then excused("\($subject) is missing") else problem("\($subject) is missing: update the database") end
+        elif .spock and .received and $provider.spock and $provider.sync_event | not then unknown("could not test \($subject)")
+        elif IN($subscription.slot; $provider.spock.slots[]) | not then
+          problem("\($subject) is down, because \($from) has no slot \($subscription.slot): see Databases in the manual")
+          + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
+        elif .spock.progress[$from].lsn > $provider.sync_event then
+          problem("\($to) is ahead of the WAL of \($from), and skips its changes: see Databases in the manual")
+          + {is_final: true, repair: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"}
+        elif .received[$from].lsn < $provider.first_sync_event then
+          problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
+        else {kind: "proven"} end;
+
+    # A table that is replicated anywhere must be in the same sets everywhere.
+    def judge_tables:
+      map(select(.spock)) | ([.[].spock.tables[]] | unique) as $all
+      | .[] | .node_name as $node | ($all - .spock.tables) | select(. != [])
+      | (.[:3] | map("\(.name) (\(.set))") | join(", ")) + (if length > 3 then " and \(length - 3) more" else "" end)
+      | problem("\($node) does not replicate \(.) as other nodes do: see spock.tables, and spock.repset_add_table")
+        + {repair: "other nodes may be missing rows of \($node), which did not replicate \(.)"};'
+}
+
+# Reads a database and then its evidence, and prints its row of the table. Each argument lists ids, one per line.
+assess_database() {
+  local failed_before="$1" stopped="$2" lost="$3" quarantined="$4" held="$5"
+  local rules
+  rules=$(get_instance_rules && get_replication_rules)
+  # shellcheck disable=SC2016  # jq variables
+  jq -nc --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" \
+    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${rules}"'
+    def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
+    def texts($kind): map(select(.kind == $kind).text);
+
+    input | . as $database | input as $evidence
+    | [.instances[]? | {id, host_id, node_name, error, status: .state} + $evidence[.id]] as $instances
+    | ($instances | map(select(.state.is_primary))) as $primaries
+    | (.state == "failed" and listed($failed)) as $had_failed
+    | [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)
+      | judge_subscription($provider; $had_failed)] as $subscriptions
+    | [$instances[] | select(.state and (.state.is_primary | not)) | .node_name as $node
+      | first($primaries[] | select(.node_name == $node)) as $primary | [judge_replica($primary)]] as $replicas
+
+    | def judge_node:
+        .name as $node | ($instances | map(select(.node_name == $node))) as $members
+        | ($primaries | map(select(.node_name == $node))) as $own
+        | if {id: "\($database.id):\($node)"} | listed($held) then
+            problem("\($node) is held without a primary: run bash recover.sh, which says what it is waiting for")
+          elif $members == [] and $had_failed then empty
+          elif ($own | length) > 1 or ($own == [] and all($members[]; .state)) then
+            problem("\($node) has \($own | length) primaries: check patronictl list on its hosts")
+          elif $own == [] and any($members[]; .state) then unknown("no instance of \($node) that answers is a primary")
+          elif .backup_config // $database.spec.backup_config then $own[] | judge_archiving
+          else empty end;
+      # Since Control Plane 0.11, a stopped instance makes its database degraded.
+      def judge_status:
+        if $had_failed then excused("the database had failed before the recovery")
+        elif .state == "available" or (.state == "degraded" and any($instances[]; .state | not)) then
+          .service_instances[]? | select(.state != "running")
+          | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
+        else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
+
+    [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
+      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries | judge_tables)] as $findings
+    | (.spec.nodes | length) as $nodes
+    | {
+      id,
+      primaries: ($primaries | length | ratio($nodes)),
+      replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
+      replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
+      down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
+      problems: ($findings | texts("problem")),
+      unknowns: ($findings | texts("unknown")),
+      excuses: ($findings | texts("excused")),
+      is_final: any($findings[]; .is_final),
+      new_repairs: [$findings[].repair | values]
+    }'
+}
+
+# Prints the evidence about a database, given the API's description of it, as {ID: {SUBJECT: ANSWER}}:
+#   state          see get_state_query
+#   spock          of a primary: see get_spock_query
+#   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
+#   received       of a primary: how far it has got in the WAL of each other node since
+#   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
+#   has_caught_up  of a replica: whether it has the primary's commits
+#   is_contained   of a replica: whether the primary has its latest commits
+collect_evidence() {
+  local database_file="$1"
+  local database name instances primaries sql database_resources
+  database=$(jq -r .id "${database_file}")
+  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
+  database_resources=$(get_database_resources "${database}") || return
+  mkdir -p -- "${SCRATCH}/evidence-${database}"
+  : >>"${SCRATCH}/evidence-${database}/none"
+  name=$(jq -r .spec.database_name "${database_file}")
+  instances=$(jq -r '.instances[]?.id' "${database_file}")
+  sql=$(get_state_query)
+  ask_instances "${database}" "${instances}" state "${name}" "${sql}"
+  primaries=$(get_evidence "${database}" | jq -r 'to_entries[] | select(.value.state.is_primary).key')
+  if jq -e '.spec.nodes | length > 1' "${database_file}" >/dev/null; then
+    collect_replication_evidence "${database}" "${name}" "${primaries}"
+  fi
+  collect_replica_evidence "${database_file}"
+  collect_archive_evidence "${database_file}"
+  get_evidence "${database}"
+}
+
+# Asks all of the instances at once, and adds their answers to the evidence.
+ask_instances() (
+  local database="$1" instances="$2" subject="$3" database_name="$4" sql="$5"
+  local instance
+  for instance in ${instances}; do
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+      | add_evidence "${database}" "${instance}" "${subject}" &
+  done
+  wait
+)
+
+add_evidence() {
+  local database="$1" instance="$2" subject="$3"
+  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' \
+    >>"${SCRATCH}/evidence-${database}/${instance}"
+}
+
+# A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
+# because on a busy database the others never reach the newest.
+get_evidence() {
+  local database="$1"
+  jq -sc 'reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
+    | .[$key].first_sync_event //= $value.sync_event
+    | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' \
+    "${SCRATCH}/evidence-${database}"/*
+}
+
+# Prints SQL that returns a node's replicated tables with their sets, its subscriptions with the slot that each needs on
+# its provider, its own usable slots, and its progress.
+get_spock_query() {
+  local progress
+  progress=$(sql_progress)
+  echo "SELECT jsonb_build_object(
+    'tables', ARRAY(SELECT jsonb_build_object('name', format('%I.%I', nspname, relname), 'set', set_name)
+      FROM spock.tables WHERE set_name IS NOT NULL),
+    'subscriptions', (SELECT jsonb_object_agg(node_name, jsonb_build_object('slot', sub_slot_name))
+      FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
+    'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+    'progress', (${progress}))"
+}
+
+# Each node sends a sync event, which writes no user data, and every other node must get past it. Their positions are
+# read first, because one that is ahead of its provider would pass without receiving anything.
+collect_replication_evidence() {
+  local database="$1" name="$2" primaries="$3"
+  local sql
+  sql=$(get_spock_query)
+  ask_instances "${database}" "${primaries}" spock "${name}" "${sql}"
+  ask_instances "${database}" "${primaries}" sync_event "${name}" "SELECT spock.sync_event() - '0/0'"
+  sql=$(sql_progress)
+  ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
+}
+
+# A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
+collect_replica_evidence() {
+  local database_file="$1"
+  local database pairs primary replica primary_commits replica_commits
+  database=$(jq -r .id "${database_file}")
+  pairs=$(get_evidence "${database}" | jq -r --slurpfile database "${database_file}" '. as $evidence
+    | $database[0].instances // [] | map(. + $evidence[.id] | select(.state | objects)) | group_by(.node_name)[]
+    | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
+    | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"')
+  if [[ -z "${pairs}" ]]; then return 0; fi
+  while read -r primary replica primary_commits replica_commits; do
+    probe_commits "${database}" "${replica}" "${primary_commits}" \
+      | add_evidence "${database}" "${replica}" has_caught_up
+    probe_commits "${database}" "${primary}" "${replica_commits}" \
+      | add_evidence "${database}" "${replica}" is_contained
+  done <<<"${pairs}"
+}
+
+# The archiver's counters say nothing on an idle database, so each primary closes a WAL segment and waits for it.
+collect_archive_evidence() (
+  local database_file="$1"
+  local database primaries instance
+  database=$(jq -r .id "${database_file}")
+  primaries=$(get_evidence "${database}" \
+    | jq -r 'to_entries[] | select(.value.state | .is_primary and .is_archiving).key')
+  for instance in ${primaries}; do
+    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived &
+  done
+  wait
+)
+
+# Prints true, false or null.
+prove_archiving() {
+  local database="$1" instance="$2"
+  local segment
+  segment=$(ask_instance "${database}" "${instance}" postgres 'SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))')
+  if [[ "${segment}" == 'null' ]]; then
+    echo null
+    return
+  fi
+  poll_until "${DEADLINE_ETCD}" "${instance} to archive its WAL" 'true' ask_instance "${database}" "${instance}" postgres \
+    "SELECT to_jsonb(NOT EXISTS (SELECT FROM pg_ls_archive_statusdir()
+      WHERE name LIKE '%.ready' AND name <= '${segment//\"/}.ready'))" || true
+  echo "${LAST_STATE}"
+}
+
+# Prints the repair notes of a database: those in its file, and the new ones in its row.
+list_repairs() {
+  local row="$1"
+  local file
+  file="${DATA_DIR}/plan-recovery/repairs/$(jq -r .id <<<"${row}")"
+  {
+    if [[ -e "${file}" ]]; then cat -- "${file}"; fi
+    jq -r '.new_repairs[]?' <<<"${row}"
+  } | sort -u | awk -v file="${file}" '{ print }
+    END { if (NR) print "copy the missing rows, between nodes with pgEdge ACE (table-diff, then table-repair), then delete " file }'
+}
+
+# Prints the rows of the final table.
+build_database_report() {
+  local rows row database voters remote_notes follow_ups repairs unknown advice
+  rows=$(prove_databases)
+  if [[ -n "${rows}" ]]; then
+    voters=$(get_voters)
+    remote_notes=$(get_keys_below plan-recovery/repairs/)
+    while read -r row; do
+      database=$(jq -r .id <<<"${row}")
+      follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
+        || die_etcd_unreadable
+      row=$(jq -c --argjson notes "${remote_notes}" \
+        '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
+      repairs=$(list_repairs "${row}")
+      jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
+        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
+    done <<<"${rows}"
+  fi
+  has_marker from-backup || return 0
+  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
+  for database in ${unknown}; do
+    advice=$(describe_created_database "${database}")
+    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
+  done
+}
+
+# Formats the rows on standard input, with one line for each thing that is left to do.
+format_database_table() {
+  jq -sr '
+    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
+      (.[] | (.problems + .unknowns + .notes) as $items
+        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
+          elif .needs_repair then "REPAIR" else "ok" end,
+          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
+          ($items[1:][] | ["", "", "", "", "", .]))]
+    | (transpose | map(map(length) | max + 2)) as $widths
+    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
+}
+
+# Prints the final table, and sets DATABASE_ROWS.
+report_databases() {
+  local table line down database
+  DATABASE_ROWS=$(build_database_report)
+  if [[ -z "${DATABASE_ROWS}" ]]; then
+    info 'The cluster has no databases'
+    return 0
+  fi
+  if has_marker from-backup; then
+    down=$(jq -r 'select(.down).id' <<<"${DATABASE_ROWS}")
+    for database in ${down}; do print_deletion_commands "${database}"; done
+    DATABASE_ROWS=$(jq -c 'if .down then
+      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
+      else . end' <<<"${DATABASE_ROWS}")
+  fi
+  table=$(format_database_table <<<"${DATABASE_ROWS}")
+  while IFS= read -r line; do info "${line}"; done <<<"${table}"
+}
+
+# A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.
+# Prints a database and a note for each such finding, unless it has been noted.
+list_new_repair_notes() {
+  local notes database note
+  notes=$(jq -r '"\(.id) \(.new_repairs[]?)"' <<<"${DATABASE_ROWS}")
+  if [[ -z "${notes}" ]]; then return 0; fi
+  while read -r database note; do
+    if ! grep -qsxF -- "${note}" "plan-recovery/repairs/${database}"; then echo "${database} ${note}"; fi
+  done <<<"${notes}"
+}
+
+save_repair_notes() {
+  local notes database note keys key
+  notes=$(list_new_repair_notes)
+  if [[ -z "${notes}" ]]; then return 0; fi
+  while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
+  # Notes from other hosts have now moved to the file, which the operator can delete.
+  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --arg saved "${notes}" \
+    'to_entries[] | select(.value | inside($saved)).key')
+  # Change: etcdctl del plan-recovery/repairs/<instance>
+  for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
+}
+
+require_healthy_databases() {
+  local broken unverified unfinished
+  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${broken}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
+      'follow the table above, then run this script again'
+  fi
+  unverified=$(jq -sr 'map(select(any(.unknowns[]?; .)).id) | join(",")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${unverified}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
+      "run this script again. If they cannot be queried from ${HOST}, check them yourself and add --skip-verification ${unverified}"
+  fi
+  unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
+}
+
+verify_databases() {
+  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has verified them in its preflight checks
+  # Rarely: rows may be missing
+  save_repair_notes
+  require_healthy_databases
+}
+
 # Prints the current row of a database. Fails if the API or etcd could not be read.
 get_database_row() {
   local database="$1"
@@ -2344,161 +2513,6 @@ prove_databases() {
 die_unreadable_databases() {
   die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
 }
-
-# Prints the services of all databases as a JSON array, or nothing if there are none.
-get_database_services() {
-  local service_ids
-  local -a services
-  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
-  if [[ -z "${service_ids}" ]]; then return 0; fi
-  mapfile -t services <<<"${service_ids}"
-  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
-}
-
-list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
-
-# Prints the databases that have a service in the Swarm or an instance on this host's disk.
-list_deployed_databases() {
-  list_patroni_databases
-  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
-}
-
-describe_stopping_instances() {
-  local database="$1"
-  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
-}
-
-can_query_database() { true; }
-
-# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# network, so psql runs there with an instance's certificate, as Spock does.
-query_instance() {
-  local database="$1" instance="$2" database_name="$3" sql="$4"
-  local resources connection containers
-  local -a psql_command
-  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
-  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
-    | "host=\(.PeerHost) port=\(.PeerPort) "
-      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
-    <<<"${resources}") || return
-  psql_command=(env "PGDATABASE=${database_name}"
-    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
-    --filter "label=pgedge.database.id=${database}") || return
-  if [[ -n "${containers}" ]]; then
-    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
-  else
-    # Rarely: the database has no instance on this host
-    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
-  fi
-}
-
-# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
-# and certificates but not its data. Ordinary containers cannot attach to a database's network.
-run_beside_instance() (
-  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
-  local -a options
-  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
-    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
-      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
-        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
-      .ContainerSpec.Image') || return
-  mapfile -t options <<<"${option_lines}"
-
-  exec {lock}>"${SCRATCH}/${service}.lock"
-  flock "${lock}" # a database's queries take turns with the one service
-  # Change: docker service rm ${service}
-  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
-  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
-  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
-    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" || status=$?
-  docker_retry service rm "${service}" >/dev/null
-  return "${status}"
-)
-
-probe_service_task() {
-  local service="$1"
-  local state
-  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
-  echo "${state%% *}"
-}
-
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + DEADLINE_SWARM))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# For probes. Docker itself takes 20 s to give up on finding a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) echo unknown ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  fi
-}
-
-require_service_manager() { require_commands 'docker'; }
 
 # ---- runtime: the same in every script
 

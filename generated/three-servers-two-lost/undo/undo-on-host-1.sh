@@ -22,17 +22,17 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   stop_outdated_instances:  [if a database node may have a new primary since the restore]
-#     968   docker service scale <Postgres service>=0
+#    1008   docker service scale <Postgres service>=0
 #   stop_restored_service:
-#    1031   docker service scale control-plane_host-1=0
-#    1053   docker kill <container>  (of control-plane_host-1)
+#     860   docker service scale control-plane_host-1=0
+#     882   docker kill <container>  (of control-plane_host-1)
 #   put_back_data:
 #     179   mv {etcd,certificates,generated.config.json} $RUN_DIR/undone/...
 #     185   mv $RUN_DIR/before/... {etcd,certificates,generated.config.json}
 #   release_other_servers:
-#    1063   docker service update --replicas 0 ... {control-plane_host-2,control-plane_host-3}
+#     892   docker service update --replicas 0 ... {control-plane_host-2,control-plane_host-3}
 #   close_recovery:
-#    1071   docker node update --label-rm plan.recovery <node>
+#     900   docker node update --label-rm plan.recovery <node>
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -190,62 +190,6 @@ put_back_data() {
 
 # ---- functions
 
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
-  done <<<"${listing}"
-}
-
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -303,26 +247,6 @@ get_data_digest() {
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-etcdctl_within() {
-  local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
-}
-
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -339,44 +263,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Requires that this machine is HOST, and has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
-  require_machine_id
-}
-
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
-require_machine_id() {
-  local actual recorded
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
 }
 
 # Prints the IP addresses of a host name or address.
@@ -422,97 +308,6 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
-}
-
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Hosts that shared an address may move together.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Rewrites those of the host's address variables that this script has.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
 }
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
@@ -593,50 +388,6 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
-}
-
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-exit_already_done() {
-  info "Already done. Next: ${NEXT}"
-  exit 0
-}
-
-exit_if_done() {
-  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
-}
-
-# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
-select_latest_run() {
-  local directory latest=1
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
-      latest="${BASH_REMATCH[0]}"
-    fi
-  done
-  RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
-# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
-is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
-
-close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
-
-require_matching_incident() {
-  local number="${RUN_DIR##*-}"
-  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
-    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
-  fi
 }
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
@@ -763,110 +514,209 @@ require_base_tools() {
   fi
 }
 
-# Prints the output of an etcdctl query, or exits.
-read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
-
-die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
-
-# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
-get_instances() {
-  local root values value
-  root="${KEY_ROOT-$(get_key_root 2>/dev/null || get_key_root)}" || die_etcd_unreadable
-  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
-  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
-    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_line "    ${change}"
+  done <<<"${listing}"
 }
 
-# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
-get_keys_below() {
-  local prefix="$1"
-  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
-    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
-    | from_entries'
+# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
-# Prints a line of JSON for each node that has replicas or is held:
-#   scope, database
-#   leader      the name in Patroni's leader key, or null
-#   timeline    the highest that Patroni knows of
-#   position    the last WAL position that a primary published
-#   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
-get_replicated_nodes() {
-  local instances keys hold
-  hold=$(get_hold_name)
-  instances=$(get_instances) || return
-  keys=$(get_keys_below /patroni/) || return
-  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
-    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
-      | {$scope, $id, timeline: .value.timeline?}] as $members
-    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
-      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
-    | ($members | map(select(.scope == $scope))) as $registered
-    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
-      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
-      position: ($keys["\($scope)/status"].optime? // null),
-      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
-    <<<"${instances} ${keys}"
-}
-
-get_hold_name() { echo plan-recovery-hold; }
-
-# triage.sh and watch.sh read these files, which need no etcd.
-show_hold() {
-  local scope="$1"
-  run mkdir -p -- plan-recovery/holds
-  run touch -- "plan-recovery/holds/${scope}"
-}
-
-# Sets OUTDATED to a line SCOPE INSTANCE HOST for each instance, other than the primary, of a node whose primary may
-# have changed since the restore.
-select_outdated_instances() {
-  local current='' hold
-  OUTDATED=''
-  if ! has_marker nodes; then return 0; fi
-  if has_marker outdated; then
-    OUTDATED=$(<"${RUN_DIR}/outdated")
-    return
-  fi
-  if has_marker started; then
-    if is_listening "${RECOVERY_ETCD}" && load_credentials "${DATA_DIR}"; then
-      current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null 3>&2) || current=''
-    fi
-    hold=$(get_hold_name)
-    OUTDATED=$(jq -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" '
-      . as $current | $restored[] as $before | ($current | map(select(.scope == $before.scope))[0]) as $now
-      | select($now.leader == null or ($now.leader | IN($hold, $before.leader) | not))
-      | ($now // $before).instances[] | select(.id != $now.leader) | "\(.scope) \(.id) \(.host)"' <<<"${current}")
-  fi
-}
-
-require_stoppable_instances() {
-  local scope instance host
-  if [[ -z "${OUTDATED}" ]]; then return 0; fi
-  while read -r scope instance host; do
-    warn "${scope} may have a new primary, but the original etcd data could promote ${instance}, so that is stopped"
-    if ! is_listed "${instance}" "${OPTIONS[--stopped]:-}"; then require_instance_control "${instance}" "${host}"; fi
-  done <<<"${OUTDATED}"
-}
-
-stop_outdated_instances() {
-  local scope instance host
-  run write_file "${RUN_DIR}/outdated" <<<"${OUTDATED}" # a rerun can no longer ask the restored etcd
-  if [[ -z "${OUTDATED}" ]]; then return 0; fi
-  run mkdir -p -- plan-recovery/stopped
-  while read -r scope instance host; do
-    show_hold "${scope}"
-    run write_file "plan-recovery/stopped/${instance}" <<<"${scope} ${host}"
-    if ! is_listed "${instance}" "${OPTIONS[--stopped]:-}"; then stop_instance "${instance}" </dev/null; fi
-  done <<<"${OUTDATED}"
-}
-
-# The holds of the restored cluster go with its data.
-forget_restored_holds() {
-  local file
-  for file in plan-recovery/holds/*:*; do
-    if [[ -e "${file}" ]] && ! grep -qsF -- "${file##*/} " plan-recovery/stopped/*; then run rm -- "${file}"; fi
+# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
   done
+  printf '%s\n' "${filled}"
+}
+
+# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Hosts that shared an address may move together.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Rewrites those of the host's address variables that this script has.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local host
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
+    "${directory}/generated.config.json" 2>/dev/null) || return
+  export ETCDCTL_USER
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires that this machine is HOST, and has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  if ! has_address "${ADDRESS}"; then
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
+  fi
+  require_machine_id
+}
+
+# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+require_machine_id() {
+  local actual recorded
+  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
+  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
 }
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
@@ -951,27 +801,6 @@ release_service() {
 release_other_servers() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do retire_service "${SERVICE_OF["${host}"]}"; done
-}
-
-# A manager controls the instances of every host, even of one that is off.
-require_instance_control() { :; }
-
-get_instance_service() {
-  local instance="$1"
-  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
-}
-
-scale_instance() {
-  local instance="$1" replicas="$2"
-  local service
-  service=$(get_instance_service "${instance}")
-  # Change: docker service scale <Postgres service>=${replicas}
-  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
-}
-
-stop_instance() {
-  local instance="$1"
-  scale_instance "${instance}" 0
 }
 
 # Prints the spec of a service if this command is an update of it that must not be repeated.
@@ -1070,6 +899,177 @@ clear_recovery_mark() {
   nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
   # Change: docker node update --label-rm plan.recovery <node>
   for node in ${nodes}; do run docker_retry node update --label-rm plan.recovery "${node}"; done
+}
+
+# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
+#   id           it has begun; holds RECOVERY_ID
+#   started      the restored cluster may have accepted writes
+#   cleared      this host has given up its old membership
+#   undone       a rollback has begun
+#   superseded   a later recovery has begun
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+exit_already_done() {
+  info "Already done. Next: ${NEXT}"
+  exit 0
+}
+
+exit_if_done() {
+  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
+}
+
+# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+select_latest_run() {
+  local directory latest=1
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
+# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
+is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
+close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
+
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
+get_instances() {
+  local root values value
+  root="${KEY_ROOT-$(get_key_root 2>/dev/null || get_key_root)}" || die_etcd_unreadable
+  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
+    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# Prints a line of JSON for each node that has replicas or is held:
+#   scope, database
+#   leader      the name in Patroni's leader key, or null
+#   timeline    the highest that Patroni knows of
+#   position    the last WAL position that a primary published
+#   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
+get_replicated_nodes() {
+  local instances keys hold
+  hold=$(get_hold_name)
+  instances=$(get_instances) || return
+  keys=$(get_keys_below /patroni/) || return
+  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
+    <<<"${instances} ${keys}"
+}
+
+get_hold_name() { echo plan-recovery-hold; }
+
+# A manager controls the instances of every host, even of one that is off.
+require_instance_control() { :; }
+
+get_instance_service() {
+  local instance="$1"
+  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
+}
+
+scale_instance() {
+  local instance="$1" replicas="$2"
+  local service
+  service=$(get_instance_service "${instance}")
+  # Change: docker service scale <Postgres service>=${replicas}
+  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
+}
+
+stop_instance() {
+  local instance="$1"
+  scale_instance "${instance}" 0
+}
+
+# triage.sh and watch.sh read these files, which need no etcd.
+show_hold() {
+  local scope="$1"
+  run mkdir -p -- plan-recovery/holds
+  run touch -- "plan-recovery/holds/${scope}"
+}
+
+# Sets OUTDATED to a line SCOPE INSTANCE HOST for each instance, other than the primary, of a node whose primary may
+# have changed since the restore.
+select_outdated_instances() {
+  local current='' hold
+  OUTDATED=''
+  if ! has_marker nodes; then return 0; fi
+  if has_marker outdated; then
+    OUTDATED=$(<"${RUN_DIR}/outdated")
+    return
+  fi
+  if has_marker started; then
+    if is_listening "${RECOVERY_ETCD}" && load_credentials "${DATA_DIR}"; then
+      current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null 3>&2) || current=''
+    fi
+    hold=$(get_hold_name)
+    OUTDATED=$(jq -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" '
+      . as $current | $restored[] as $before | ($current | map(select(.scope == $before.scope))[0]) as $now
+      | select($now.leader == null or ($now.leader | IN($hold, $before.leader) | not))
+      | ($now // $before).instances[] | select(.id != $now.leader) | "\(.scope) \(.id) \(.host)"' <<<"${current}")
+  fi
+}
+
+require_stoppable_instances() {
+  local scope instance host
+  if [[ -z "${OUTDATED}" ]]; then return 0; fi
+  while read -r scope instance host; do
+    warn "${scope} may have a new primary, but the original etcd data could promote ${instance}, so that is stopped"
+    if ! is_listed "${instance}" "${OPTIONS[--stopped]:-}"; then require_instance_control "${instance}" "${host}"; fi
+  done <<<"${OUTDATED}"
+}
+
+stop_outdated_instances() {
+  local scope instance host
+  run write_file "${RUN_DIR}/outdated" <<<"${OUTDATED}" # a rerun can no longer ask the restored etcd
+  if [[ -z "${OUTDATED}" ]]; then return 0; fi
+  run mkdir -p -- plan-recovery/stopped
+  while read -r scope instance host; do
+    show_hold "${scope}"
+    run write_file "plan-recovery/stopped/${instance}" <<<"${scope} ${host}"
+    if ! is_listed "${instance}" "${OPTIONS[--stopped]:-}"; then stop_instance "${instance}" </dev/null; fi
+  done <<<"${OUTDATED}"
+}
+
+# The holds of the restored cluster go with its data.
+forget_restored_holds() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" ]] && ! grep -qsF -- "${file##*/} " plan-recovery/stopped/*; then run rm -- "${file}"; fi
+  done
 }
 
 # ---- runtime: the same in every script

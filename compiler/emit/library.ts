@@ -1,0 +1,86 @@
+// Loads the bash library: `templates/functions/`, one folder for each subject.
+
+import { readdirSync, readFileSync } from 'node:fs';
+import { packageRoot } from '../package/root.ts';
+
+const orchestrators = ['swarm', 'systemd'] as const;
+type Orchestrator = (typeof orchestrators)[number];
+
+export interface Subject {
+  /** Such as `11-promotion`. A subject calls only those that sort before it. */
+  readonly folder: string;
+  readonly title: string;
+  readonly introduction: string;
+  /** Its functions for each orchestrator, including those that its jq and SQL files become. */
+  readonly bash: Readonly<Record<Orchestrator, string>>;
+}
+
+const root = new URL('templates/functions/', packageRoot);
+const read = (path: string) => readFileSync(new URL(path, root), 'utf8');
+
+export function loadSubjects(): readonly Subject[] {
+  const paths = readdirSync(root, { recursive: true, encoding: 'utf8' })
+    .map((path) => path.replaceAll('\\', '/'))
+    .sort();
+  const sources = paths.flatMap((path) => {
+    const convert = converters[path.slice(path.lastIndexOf('.'))];
+    return convert === undefined ? [] : { path, bash: convert(path) };
+  });
+  return paths
+    .filter((path) => !path.includes('/'))
+    .map((folder) => {
+      const [heading = '', ...lines] = read(`${folder}/README.md`).split('\n');
+      const join = (orchestrator: Orchestrator) =>
+        sources
+          .filter(({ path }) => path.startsWith(`${folder}/`) && isUsedOn(orchestrator, path))
+          .map(({ bash }) => bash)
+          .join('\n');
+      return {
+        folder,
+        title: heading.replace(/^# /u, ''),
+        introduction: lines.join('\n').trim(),
+        bash: { swarm: join('swarm'), systemd: join('systemd') },
+      };
+    });
+}
+
+/** A folder that is named after an orchestrator is only for that one. */
+function isUsedOn(orchestrator: Orchestrator, path: string): boolean {
+  return orchestrators.every((each) => each === orchestrator || !path.includes(`${each}/`));
+}
+
+const converters: Readonly<Record<string, (path: string) => string>> = {
+  '.sh': read,
+  '.jq': (path) => {
+    const { name, comment, code } = splitProgram(path, '#');
+    const program = inlineModules(path, code).replaceAll("'", "'\\''");
+    return `${comment}jq_${name}() {\n  jq '\n${indent(program)}' "$@"\n}\n`;
+  },
+  '.sql': (path) => {
+    const { name, comment, code } = splitProgram(path, '--');
+    return `${comment}sql_${name}() {\n  fill_sql "$@" <<'SQL'\n${indent(code)}\nSQL\n}\n`;
+  },
+};
+
+/** The comment at the top of a file becomes that of its function. */
+function splitProgram(path: string, marker: string) {
+  const lines = read(path).trimEnd().split('\n');
+  const start = lines.findIndex((line) => !line.startsWith(marker));
+  return {
+    name: path.replace(/^.*\/|\.\w+$/gu, '').replaceAll('-', '_'),
+    comment: lines
+      .slice(0, start)
+      .map((line) => `#${line.slice(marker.length)}\n`)
+      .join(''),
+    code: lines.slice(start).join('\n').trim(),
+  };
+}
+
+/** Replaces each `include "NAME";` with the file NAME.jq of the same folder. */
+function inlineModules(path: string, code: string): string {
+  return code.replace(/^include "([\w-]+)";$/gmu, (_, name: string) =>
+    read(path.replace(/[^/]*$/u, `${name}.jq`)),
+  );
+}
+
+const indent = (code: string) => code.replace(/^(?=.)/gmu, '    ');

@@ -1,0 +1,74 @@
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local status=0
+  timeout -k 3 "${seconds}" "${@:2}" <&0 &
+  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  return "${status}"
+}
+
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE.
+poll_until() {
+  local limit="$1" subject="$2" expected="$3"
+  local started elapsed next_report=5
+  started=$(get_uptime)
+  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
+    LAST_STATE="${LAST_STATE:-unknown}"
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+}
+
+# Prints how long ago a Unix time was, such as "3 h 12 min".
+get_age() {
+  local epoch="$1"
+  local now
+  now=$(date +%s)
+  if [[ "${epoch}" =~ ^[0-9]+$ ]] && ((epoch <= now)); then
+    echo "$(((now - epoch) / 3600)) h $(((now - epoch) / 60 % 60)) min"
+  else
+    echo unknown
+  fi
+}
+
+# Succeeds until the uptime has reached a deadline.
+is_before() {
+  local deadline="$1"
+  local now
+  now=$(get_uptime)
+  ((now < deadline))
+}

@@ -1,0 +1,25 @@
+# Writes a copy of the inventory with the new addresses.
+
+# Prints the bundle's inventory with the new addresses, or nothing if no host has moved or the script was copied alone.
+get_corrected_inventory() {
+  local file
+  if ! has_moves; then return 0; fi
+  for file in "${SELF%/*}"/{,../}inventory.json; do
+    if [[ -f "${file}" ]]; then
+      replace_former_addresses . <"${file}"
+      return
+    fi
+  done
+}
+
+is_corrected_inventory_pending() {
+  local corrected
+  corrected=$(get_corrected_inventory)
+  [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
+}
+
+write_corrected_inventory() {
+  local corrected
+  corrected=$(get_corrected_inventory)
+  run write_file plan-recovery/inventory.json <<<"${corrected}"
+}

@@ -1,0 +1,32 @@
+# Finds what still uses the address that a host had before it moved.
+
+# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+require_silent_former_addresses() {
+  local host former url listening
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
+    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
+      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+  fi
+}
+
+# Succeeds if a certificate is valid for a host name or an IP address.
+covers_address() {
+  local certificate="$1" address="$2"
+  local verdict check='-checkhost'
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
+  [[ "${verdict}" == *'does match'* ]]
+}
+
+is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }

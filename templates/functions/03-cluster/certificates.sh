@@ -1,0 +1,24 @@
+# Issues certificates with the cluster's own authority.
+
+# Signs the key in PATH.key again, for the names in PATH.crt and this host's new address. The CA's key passes from etcd
+# to openssl through a pipe.
+reissue_certificate() {
+  local path="$1"
+  local names serial
+  names=$(openssl x509 -noout -ext subjectAltName -in "${path}.crt" | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
+  printf '%s\n' 'keyUsage=critical,digitalSignature,keyEncipherment' 'extendedKeyUsage=serverAuth,clientAuth' \
+    "subjectAltName=${names},IP:${ADDRESS}" >"${SCRATCH}/extensions"
+  if ! openssl x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" \
+    -out "${SCRATCH}/request" &>"${SCRATCH}/error"; then
+    die 75 "could not make a signing request from ${path}.crt and its key: $(<"${SCRATCH}/error")" \
+      'restore both files from a backup, then run this script again'
+  fi
+  serial=$(openssl rand -hex 15)
+  if ! get_stored_value /root_ca | jq -r '.key_pem | @base64d' \
+    | openssl x509 -req -in "${SCRATCH}/request" -extfile "${SCRATCH}/extensions" -sha256 -days 7300 \
+      -set_serial "0x${serial}" -CA certificates/ca.crt -CAkey /dev/stdin \
+      -out "${SCRATCH}/certificate" 2>"${SCRATCH}/error"; then
+    die 75 "could not sign ${path}.crt with the CA in etcd: $(<"${SCRATCH}/error")" 'run this script again'
+  fi
+  rewrite_file "${path}.crt" <"${SCRATCH}/certificate"
+}

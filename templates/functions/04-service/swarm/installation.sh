@@ -1,0 +1,41 @@
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
+inspect_own_container() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
+}
+
+# Prints where the API's TLS files are on this host.
+list_tls_files() {
+  local container mounts config
+  container=$(inspect_own_container) || return
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  config=$(get_config_path "${container}")
+  {
+    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
+    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
+  } | map_container_paths "${mounts}"
+}
+
+# Prints the version that this host's service runs, or nothing if it has no container.
+get_installed_version() {
+  local image
+  image=$(get_latest_container | jq -r '.Config.Image // empty')
+  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
+}
+
+# Prints the tag of an image reference.
+get_image_tag() {
+  local name="${1%@*}"
+  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
+}

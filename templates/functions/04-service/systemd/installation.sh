@@ -1,0 +1,38 @@
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
+# Prints the unit's drop-ins. Those of this tool are left out, because they refer to scripts that a new machine does
+# not have.
+list_drop_ins() {
+  local drop_in
+  for drop_in in "/etc/systemd/system/${SERVICE%.service}.service.d/"*.conf; do
+    if [[ -f "${drop_in}" && "${drop_in##*/}" != *plan-* ]]; then printf '%s\n' "${drop_in}"; fi
+  done
+}
+
+# Prints the values of a setting in the drop-ins.
+get_drop_in_setting() {
+  local name="$1"
+  local drop_in
+  list_drop_ins | while IFS= read -r drop_in; do sed -n "s/^${name}=//p" -- "${drop_in}"; done
+}
+
+# A leading "-" makes a file optional.
+list_environment_files() {
+  local path
+  get_drop_in_setting EnvironmentFile | while IFS= read -r path; do
+    if [[ "${path}" == /* || -f "${path#-}" ]]; then printf '%s\n' "${path#-}"; fi
+  done
+}
+
+list_tls_files() {
+  local path
+  get_drop_in_setting Environment | xargs -r printf '%s\n' | filter_tls_variables
+  list_environment_files | while IFS= read -r path; do tr -d "\"'" <"${path}" | filter_tls_variables; done
+  list_configured_files "${CONFIG_FILE}"
+}
+
+get_installed_version() {
+  local version
+  version=$(get_installed_packages | sed -n 's/^pgedge-control-plane \([0-9]*:\)\?//p')
+  echo "${version:-unknown}"
+}

@@ -1,0 +1,10 @@
+# Waits for something that depends on this host's Control Plane.
+
+# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
+wait_for_service() {
+  local service="$1" limit="$2" subject="$3"
+  if ! poll_until "${@:2}"; then
+    require_no_service_error "${service}"
+    die_waiting "${limit}" "${subject}"
+  fi
+}

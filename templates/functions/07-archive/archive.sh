@@ -1,0 +1,230 @@
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local file
+  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
+list_backup_files() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
+  local -a newer=() older=()
+  if ! is_responding "${directory}"; then
+    warn "the backups in ${directory} are left out, because its file system does not respond"
+    return 0
+  fi
+  if [[ ! -d "${directory}" ]]; then return 0; fi
+  archives=$(list_archives)
+  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
+  while IFS= read -r file; do
+    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
+      newer+=("${file}")
+    else
+      older+=("${file}")
+    fi
+  done <<<"${snapshots}"
+  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
+}
+
+# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
+list_backups() {
+  local files file revision created summary
+  files=$(list_backup_files)
+  if [[ -z "${files}" ]]; then return 0; fi
+  while IFS= read -r file; do
+    if [[ "${file}" == *.db ]]; then
+      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
+      revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
+      created=$(stat -L -c %Y -- "${file}") || created=''
+    else
+      summary=$(timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
+        || summary=''
+      read -r revision created <<<"${summary}"
+    fi
+    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
+  done <<<"${files}" 2>/dev/null
+}
+
+# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
+hash_stream() {
+  openssl dgst -sha256 -r | cut -d ' ' -f 1
+}
+
+# Exits because a backup is unusable.
+reject_backup() {
+  local file="$1" problem="$2"
+  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
+}
+
+# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+has_valid_trailer() {
+  local file="$1" expected actual
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
+  actual=$(head -c -32 -- "${file}" | hash_stream) || return
+  [[ "${actual}" == "${expected}" ]]
+}
+
+# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
+get_snapshot_facts() {
+  local file="$1" size token
+  size=$(stat -L -c %s -- "${file}") || return
+  # The cluster's join token starts with the fingerprint of its CA.
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
+  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
+  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
+    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
+      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
+}
+
+# Prints the voting members in a snapshot. etcd stores each as JSON, and a learner has a further field before its name.
+# A member that was removed shortly before may still be in a free page, which errs on the safe side.
+get_snapshot_voters() {
+  local file="$1"
+  local entries
+  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || entries=''
+  sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
+}
+
+# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
+open_snapshot() {
+  local file="$1" directory="$2" size created facts voters trailer_check=''
+  size=$(stat -L -c %s -- "${file}")
+  created=$(stat -L -c %Y -- "${file}")
+  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
+  if ((size % 512 == 32)); then
+    has_valid_trailer "${file}" || exit 1 &
+    trailer_check="$!"
+  elif ((size == 0 || size % 512 != 0)); then
+    reject_backup "${file}" 'is truncated, or is not a backup'
+  fi
+  facts=$(get_snapshot_facts "${file}") || facts=''
+  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
+    reject_backup "${file}" 'is damaged: its checksum does not match'
+  fi
+  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
+  voters=$(get_snapshot_voters "${file}")
+  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
+    <<<"${facts}" >"${directory}/manifest.json"
+}
+
+# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
+unpack_manifest() {
+  local file="$1" archive_head="$2" directory="$3" format cluster
+  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
+    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
+  fi
+  format=$(jq -r .format "${directory}/manifest.json")
+  if [[ "${format}" != 'backup/1' ]]; then
+    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
+  fi
+  cluster=$(jq -r .cluster "${directory}/manifest.json")
+  if [[ "${cluster}" != "${CLUSTER}" ]]; then
+    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
+      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
+  fi
+}
+
+# Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
+open_archive() {
+  local file="$1" directory="$2" checksums size
+  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
+  require_gnu_tar
+  read_archive_head "${file}" "${directory}"
+  size=$(stat -L -c %s -- "${file}")
+  if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
+    reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
+  fi
+  unpack_manifest "${file}" "${archive_head}" "${directory}"
+
+  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
+  if ! cut -c 67- <<<"${checksums}" \
+    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
+    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
+    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
+  fi
+  rm -- "${archive_head}"
+
+  # With --apply, extract_snapshot verifies the snapshot before anything is stopped. A large one is not read twice.
+  size=$(jq '.size // 0' "${manifest}")
+  if [[ -z "${OPTIONS[--apply]:-}" ]] || ((size < 16 * 1024 * 1024)); then
+    verify_archived_snapshot "${file}" "${directory}"
+  fi
+}
+
+is_plain_archive() {
+  local directory="$1"
+  [[ -z "$(<"${directory}/decoders")" ]]
+}
+
+verify_archived_snapshot() {
+  local file="$1" directory="$2"
+  local checksum
+  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
+    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  require_snapshot_checksum "${file}" "${directory}" "${checksum}"
+}
+
+require_snapshot_checksum() {
+  local file="$1" directory="$2" actual="$3"
+  local expected
+  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json")
+  if [[ "${actual}" != "${expected}" ]]; then
+    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
+  fi
+}
+
+# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
+# archive, certificates and configuration.
+open_backup() {
+  local file="$1" directory="$2" format version ca
+  require_responding "${file}" 'start its server, or use another copy of the backup'
+  if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
+  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
+  mkdir -p -- "${directory}"
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    open_snapshot "${file}" "${directory}"
+  else
+    open_archive "${file}" "${directory}"
+  fi
+  version=$(jq -r .storageVersion "${directory}/manifest.json")
+  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
+    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup that no later etcd release has opened'
+  fi
+  ca=$(jq -r .ca "${directory}/manifest.json")
+  if [[ -z "${ca}" ]]; then
+    die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
+  fi
+}
+
+# Writes the verified etcd snapshot of a backup that has been opened in a directory.
+extract_snapshot() {
+  local file="$1" directory="$2" target="$3"
+  local extraction checksum
+  if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
+    cp -T --reflink=auto -- "${file}" "${target}"
+  elif is_plain_archive "${directory}"; then # two readers at once are faster, unless each has to decode
+    stream_snapshot "${file}" "${directory}" >"${target}" &
+    extraction="$!"
+    verify_archived_snapshot "${file}" "${directory}"
+    wait "${extraction}"
+  else
+    stream_snapshot "${file}" "${directory}" >"${target}" \
+      || reject_backup "${file}" "is truncated or damaged, or cannot be extracted: $(<"${SCRATCH}/output")"
+    checksum=$(hash_stream <"${target}")
+    require_snapshot_checksum "${file}" "${directory}" "${checksum}"
+  fi
+}
+
+fail_rehearsal() {
+  local problem="$1"
+  die 78 "${BACKUP_FILE} ${problem}" "run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
+}

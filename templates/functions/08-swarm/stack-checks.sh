@@ -1,0 +1,125 @@
+# Whether a new Swarm could run this host's Control Plane from a stack file. Phase 1 and the rehearsal both ask this.
+
+require_deployable_stack() {
+  local file="$1"
+  local fix stack service services paths path environment
+  path=$(get_stack_file)
+  fix="save a corrected stack file as ${path}, then run this script again"
+  if is_new_machine_view; then fix="correct ${path}, take a backup, then run this script again"; fi
+  if grep -qE '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"; then
+    die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
+  fi
+  stack=$(read_stack_file "${file}")
+  service=$(get_own_stack_path)
+  services=$(cut -f 1 <<<"${stack}" | sed -n 's,^\(/services/[^/]*\)/.*,\1,p')
+  if [[ -n "${services}" ]] && ! is_listed "${service}" "${services}"; then
+    die 78 "the stack file has no service ${service##*/}" "${fix}"
+  fi
+
+  paths=$(list_stack_files "${stack}")
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
+  done <<<"${paths}"
+  require_valid_stack_syntax "${file}" "${paths}" "${fix}"
+  require_external_objects "${stack}"
+  require_mount_sources "${stack}"
+  environment=$(list_stack_environment "${stack}")
+  require_planned_environment "${environment}" "${fix}"
+  require_stack_image "${stack}"
+}
+
+# Docker can check a stack file since release 23, but only if the files that it names are installed.
+require_valid_stack_syntax() {
+  local file="$1" paths="$2" fix="$3"
+  local deployed path text error status=0 unknown_flag=125
+  deployed=$(get_stack_file)
+  while IFS= read -r path; do
+    if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
+  done <<<"${paths}"
+  deployed=$(get_existing_parent "${deployed%/*}")
+  text=$(add_stack_version "${file}")
+  error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
+  if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
+}
+
+# They are stored in the Swarm, and are lost with it.
+require_external_objects() {
+  local stack="$1"
+  local objects kind name
+  objects=$(list_external_objects "${stack}")
+  while read -r kind name; do
+    if [[ -z "${kind}" ]]; then continue; fi
+    if is_new_machine_view || ! docker_once "${kind}" inspect "${name}" >/dev/null 2>&1; then
+      die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
+        "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
+    fi
+  done <<<"${objects}"
+}
+
+# Swarm rejects a task whose bind mount has no source.
+require_mount_sources() {
+  local stack="$1"
+  local paths path directories
+  paths=$(list_stack_mounts "${stack}")
+  directories=$(get_recorded '.directories[]')
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
+      continue
+    elif [[ -n "${ARCHIVE_DIR:-}" ]] && grep -qxF -- "${path}" <<<"${directories}"; then
+      continue
+    elif [[ -e "${path}" ]]; then
+      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
+    else
+      require_file "${path}" "${SERVICE}"
+    fi
+  done <<<"${paths}"
+}
+
+require_planned_environment() {
+  local environment="$1" fix="$2"
+  local host_id running changed
+  host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # Swarm fills in templates
+    die 78 "the stack file starts ${HOST} as ${host_id}" "${fix}"
+  fi
+  require_planned_ports 'the stack file' "${environment}" ''
+
+  # A hold sets the etcd mode. Values are not shown, because they may be passwords.
+  running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
+  if [[ -z "${ARCHIVE_DIR:-}" || -z "${running}" ]]; then return; fi
+  if changed=$(grep -vxFf <(printf '%s\n' "${environment}") <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
+    warn "the stack file does not set ${changed} as in the Control Plane that was running"
+  fi
+}
+
+require_stack_image() {
+  local stack="$1"
+  local image running tag
+  image=$(get_stack_image "${stack}")
+  if [[ -z "${image}" ]]; then return; fi
+  running=$(get_recorded .image)
+  if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
+    tag=$(get_image_tag "${image}")
+    require_version_of_backup 'the stack file' "${tag}"
+  fi
+
+  if { ! is_new_machine_view && has_image "${image}"; } || is_in_registry "${image}"; then
+    return
+  elif has_image "${image}"; then
+    warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
+  else
+    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
+      "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
+  fi
+}
+
+has_image() {
+  local image="$1"
+  docker_once image inspect "${image}" >/dev/null 2>&1
+}
+
+# The daemon asks, because it has the proxy and the registry settings that a pull would use.
+is_in_registry() {
+  local image="$1"
+  http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
+}

@@ -1,0 +1,243 @@
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
+
+list_databases() { get_databases | jq -r '.[].id'; }
+
+get_database() {
+  local database="$1"
+  api_query "/v1/databases/${database}" -c 'select(.spec)'
+}
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_stored_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints the database's instances that belong on this host but have no data directory here.
+list_lost_instances() {
+  local database="$1"
+  local instance directory
+  get_database_resources "${database}" \
+    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
+      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
+    | while read -r instance directory; do
+      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
+    done
+}
+
+# Prints a database's tasks as a JSON array, oldest first, or fails.
+get_database_tasks() {
+  local database="$1"
+  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
+}
+
+# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
+# only the task history tells them apart. An update starts every instance again.
+list_stopped_instances() {
+  local database="$1"
+  get_database_tasks "${database}" | jq -nr '
+    reduce (input[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update") then []
+      else . end)
+    | unique[]'
+}
+
+# Prints what earlier scripts recorded about a database, or an empty record:
+#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
+#   voters          the etcd members at the last update, which are the only ones in patroni.yaml
+#   moved           the hosts whose new addresses that update has put into patroni.yaml
+#   update          the update that these scripts have sent, until it has succeeded
+#   first_backups   the nodes that have a new backup repository, and no backup in it yet
+#   backup_tasks    for each of them, the backup that these scripts have started
+#   deleted         the complete spec of a database that had no node left, from the moment its deletion began
+# The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
+get_removal_record() {
+  local database="$1" database_file="$2"
+  etcdctl_timed get --print-value-only "plan-recovery/removed/${database}" \
+    | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
+      | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
+}
+
+# Applies a jq program to a database's record, in memory and in etcd.
+edit_removal_record() {
+  local database="$1" jq_arguments=("${@:2}")
+  local directory record
+  directory=$(get_database_directory "${database}")
+  record=$(jq -c "${jq_arguments[@]}" "${directory}/record.json")
+  # Change: etcdctl put plan-recovery/removed/${database}
+  run etcdctl_timed put "plan-recovery/removed/${database}" <<<"${record}"
+  echo "${record}" >"${directory}/record.json"
+}
+
+# Prints the directory in memory where load_database keeps a database's files. It is also the SCRATCH of its job.
+get_database_directory() {
+  local database="$1"
+  echo "${SCRATCH%%/databases/*}/databases/${database}"
+}
+
+# Sets DATABASES to all ids, HOST_ENTRIES and KEY_ROOT, and loads each database.
+load_databases() {
+  local ids database
+  ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  mapfile -t DATABASES < <(printf '%s' "${ids}")
+  load_host_entries
+  KEY_ROOT=$(get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+  for database in "${DATABASES[@]}"; do load_database "${database}"; done
+}
+
+# Writes these files to the database's directory:
+#   stored.json     the spec in etcd
+#   database.json   the API's response
+#   request.json    an update request that changes nothing
+#   record.json     the removal record
+load_database() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  mkdir -p -- "${directory}"
+  get_stored_value "/database_specs/${database}" >"${directory}/stored.json" || die_unreadable "${database}"
+  get_database "${database}" >"${directory}/database.json" \
+    || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
+  build_update_request "${directory}/database.json" <"${directory}/stored.json" >"${directory}/request.json" \
+    || die_unreadable "${database}"
+  get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
+    || die_unreadable "${database}"
+}
+
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# Turns the API's response into an update request. GET omits secrets and rounds 8589934592 bytes to 8.6GB,
+# which POST would reject or treat as a change, so both are taken from the stored spec on standard input.
+build_update_request() {
+  local database_file="$1"
+  jq -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}" '
+    def complete($stored):
+      if type == "object" and ($stored | type) == "object" then
+        ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .
+        | with_entries(.key as $key | .value |= complete($stored[$key]))
+      elif type == "array" and ($stored | type) == "array" then
+        [range(length) as $i | .[$i] | complete($stored[$i])]
+      elif type == "string" and ($stored | type) == "number" and endswith("B") then $stored | tostring
+      else . end;
+
+    input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
+    # These fields only apply when a node or a service is created.
+    | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
+    # Control Plane 0.7 created services without this field. Later versions require it.
+    | (.spec.services[]? | select(.connect_as == "").connect_as) = $user'
+}
+
+# An update would wait forever for a host that is down, and would be rejected if a service has no user.
+require_valid_update() {
+  local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
+  local directory down users
+  directory=$(get_database_directory "${database}")
+  down=$(jq -nr --arg removed "${removed_hosts}" '
+    input as $request | input as $database | input as $hosts
+    | [($request.spec | .nodes, .services | .[]?.host_ids[]),
+      ($database | .instances, .service_instances | .[]?.host_id)]
+    | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
+    | unique | join(",")' "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
+  if [[ -n "${down}" ]]; then
+    die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
+      "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
+  fi
+  if jq -e 'any(.spec.services[]?; .connect_as == "")' "${request_file}" >/dev/null; then
+    users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}")
+    die 78 "database ${database} has a service without a database user" "add --connect-as USER: ${users}"
+  fi
+}
+
+# Sends a request, and prints the id of the task that it starts, if any.
+run_api_task() {
+  local method="$1" path="$2" request_file="${3:-/dev/null}"
+  local response_file="${SCRATCH}/task-response" status
+  debug "run: ${method} ${RECOVERY_API}${path}"
+  : >"${response_file}"
+  # The Control Plane validates a spec on every host before it responds, which can take five minutes.
+  status=$(api_request 330 -X "${method}" \
+    -o "${response_file}" -w '%{http_code}' -H 'Content-Type: application/json' \
+    --data-binary "@${request_file}" "${RECOVERY_API}${path}") || status='none'
+  case "${method} ${status}" in
+    *' 200') ;;
+    'DELETE 404') return 0 ;;
+    *' none') die 75 "no response to ${method} ${path}" 'run this script again' ;;
+    *' 409')
+      die 75 "${method} ${path} conflicts with an operation in progress: $(<"${response_file}")" \
+        'run this script again when it has finished. If it is waiting for a lost host, add --release DATABASE'
+      ;;
+    *) die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" 'fix the cause, then run this script again' ;;
+  esac
+  jq -r '.task.task_id // empty' "${response_file}"
+}
+
+wait_for_task() {
+  local subject="$1" path="$2" database="${3:-}"
+  local period remedy="cancel it with GET ${path}/cancel"
+  if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
+  if ! poll_until "${DEADLINE_TASK}" "${subject}" finished probe_task "${path}" "${SCRATCH}/task.json"; then
+    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
+      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
+  fi
+  period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
+  debug "The Control Plane ran ${subject} ${period}"
+}
+
+# Checks the task that wait_for_task saw finish. Most errors only show up there.
+require_completed_task() {
+  local subject="$1"
+  local failure
+  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
+  if [[ -n "${failure}" ]]; then
+    die 1 "${subject} failed: ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
+  fi
+}
+
+# Prints finished, the status of an unfinished task, or unknown, and saves the task to a file.
+probe_task() {
+  local path="$1" task_file="$2"
+  api_get "${path}" >"${task_file}" \
+    && jq -nr 'input.status | if IN("completed", "failed", "canceled") then "finished" else . end' "${task_file}" \
+    || echo unknown
+}
+
+is_released() {
+  local database="$1"
+  is_listed "${database}" "${OPTIONS[--release]:-}"
+}
+
+# Prints NODE, the number that pgBackRest gives the repository, whether this host has an instance of the node, and the
+# repository's endpoint or its path on the host.
+list_repositories() {
+  local entry="$1"
+  jq -r --arg host "${HOST}" '.spec as $spec | $spec.nodes[] as $node
+    | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
+    | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
+    | (if .type | IN("posix", "cifs") | not then
+         "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
+       else (.base_path // "/") as $path
+         | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
+         | max_by(.destination_path | length)
+         | if . == null then $path else .host_path + $path[(.destination_path | length):] end
+       end) as $place
+    | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' <<<"${entry}"
+}
+
+# Records the databases and instances that had already failed, so that they do not fail verification.
+record_database_state() {
+  local file="${RUN_DIR}/failed-before"
+  if [[ -e "${file}" ]]; then return 0; fi
+  get_databases | jq -r '.[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
+    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  run mv -T -- "${file}.new" "${file}"
+}

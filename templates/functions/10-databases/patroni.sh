@@ -1,0 +1,55 @@
+# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
+get_instances() {
+  local root values value
+  root="${KEY_ROOT-$(get_key_root 2>/dev/null || get_key_root)}" || die_etcd_unreadable
+  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
+    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# Prints a line of JSON for each node that has replicas or is held:
+#   scope, database
+#   leader      the name in Patroni's leader key, or null
+#   timeline    the highest that Patroni knows of
+#   position    the last WAL position that a primary published
+#   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
+get_replicated_nodes() {
+  local instances keys hold
+  hold=$(get_hold_name)
+  instances=$(get_instances) || return
+  keys=$(get_keys_below /patroni/) || return
+  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
+    <<<"${instances} ${keys}"
+}
+
+# Prints the directory that holds an instance's pgdata/ on its host.
+get_instance_directory() {
+  local database="$1" instance="$2"
+  get_database_resources "${database}" | jq -er --arg id "${instance}-data" '.["filesystem.dir"][$id].full_path'
+}
+
+get_hold_name() { echo plan-recovery-hold; }

@@ -1,0 +1,77 @@
+# What a host needs when it, or the recovery host, has a new address.
+
+# Another host may have moved to this address, or have been added at it.
+require_free_address() {
+  local owner
+  if ! has_moved "${HOST}"; then return 0; fi
+  owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
+    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
+  if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
+    die 78 "${ADDRESS} is the address of ${owner}" "give ${HOST} an address of its own"
+  fi
+}
+
+# Other servers get a new certificate when they rejoin.
+# Change: write certificates/etcd-server.crt... (signed for the new address; the original is kept)
+reissue_server_certificate() { reissue_certificate certificates/etcd-server; }
+
+# Patroni cannot find etcd if the recovery host has moved, nor its own node if this host has.
+must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
+
+# The Control Plane corrects an instance's files only in an update, which needs a primary, which needs etcd. Patroni
+# reads the etcd members only when it starts.
+repoint_instances() {
+  local files file
+  files=$(list_patroni_configs)
+  while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then repoint_instance "${file%/configs/*}" </dev/null; fi
+  done <<<"${files}"
+}
+
+repoint_instance() {
+  local directory="$1"
+  local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
+  corrected=$(replace_former_addresses . <"${file}")
+  if [[ "${corrected}" != "$(<"${file}")" ]]; then
+    run touch -- "${marker}"
+    corrected=$(admit_moved_hosts <<<"${corrected}")
+    # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
+    rewrite_file "${file}" <<<"${corrected}"
+  fi
+  if [[ ! -e "${marker}" ]]; then return 0; fi
+  renew_instance_certificate "${directory}"
+  restart_running_instance "${directory##*/}"
+  run rm -- "${marker}"
+}
+
+# Prints a client host's configuration with the servers' new addresses, or nothing if it has them.
+get_corrected_client_config() {
+  if ! has_moves || [[ ! -s generated.config.json ]]; then return 0; fi
+  jq -r '.etcd_client.endpoints[]?' generated.config.json | replace_former_addresses . \
+    | jq -Rnc --slurpfile config generated.config.json --arg recovery "${RECOVERY_ETCD}" '
+      ([inputs] | . + ([$recovery] - .)) as $endpoints
+      | $config[0] | select(.etcd_client.endpoints != $endpoints) | .etcd_client.endpoints = $endpoints'
+}
+
+is_client_config_outdated() {
+  local corrected
+  corrected=$(get_corrected_client_config)
+  [[ -n "${corrected}" ]]
+}
+
+repoint_client() {
+  local corrected
+  corrected=$(get_corrected_client_config)
+  # Change: write generated.config.json... (with the servers' new addresses; the original is kept)
+  rewrite_file generated.config.json <<<"${corrected}"
+}
+
+report_moves() {
+  local moves corrected task='correct these addresses in your inventory, compile it'
+  if ! has_moves; then return 0; fi
+  moves=$(list_moves | awk '{ print $1 " to " $3 }' | paste -sd ,)
+  corrected=$(get_corrected_inventory)
+  if [[ -n "${corrected}" ]]; then task="compile ${DATA_DIR}/plan-recovery/inventory.json"; fi
+  warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use their former addresses. Once the recovery is \
+finished, ${task}, and set up every server with the new bundle"
+}

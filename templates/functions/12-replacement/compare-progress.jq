@@ -1,0 +1,22 @@
+# Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
+#   source_node   a survivor that has everything the others received from the lost nodes, or null
+#   findings      a sentence for each lost node on which the survivors differ or could not be compared
+def names: map(.node) | join(", ");
+def compare($lost):
+  map({node} + .progress[$lost]) | (map(.lsn) | max) as $highest
+  | map(select(.lsn == null)) as $unknown
+  # Sync events and transactions without replicated rows move the position too.
+  | [.[] | select(.lsn == $highest).last_applied | values] as $last_applied
+  | map(select(.lsn == $highest or IN(.last_applied; $last_applied[]))) as $complete
+  | if $unknown != [] then
+      {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
+    elif $complete != . then
+      (. - $complete) as $behind
+      | {incomplete: $behind, finding: (
+        "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
+        + ($behind | map("\(.node) is \($highest - .lsn) bytes of WAL behind (last commit \(.committed_at))")
+          | join("; ")))}
+    else empty end;
+
+[compare($lost / "," | .[])] as $results
+| {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}

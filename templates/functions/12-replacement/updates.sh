@@ -1,0 +1,155 @@
+# Updates databases through the API: several at a time, and each update only once.
+
+# Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
+start_job() {
+  local database="$2"
+  local job_directory
+  job_directory=$(get_database_directory "${database}")
+  wait_for_job_slot
+  JOBS+=("${database}")
+  (
+    trap 'echo "$?" 2>/dev/null >"${job_directory}/status"' EXIT
+    SCRATCH="${job_directory}" "$@"
+  ) &
+}
+
+wait_for_job_slot() {
+  while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
+}
+
+# Exits if a job has failed. A refusal becomes status 75, because other databases may have changed by then.
+wait_for_jobs() {
+  local database directory status failed='' result=75
+  wait
+  for database in "${JOBS[@]}"; do
+    directory=$(get_database_directory "${database}")
+    status=$(cat -- "${directory}/status" 2>/dev/null) || status='killed'
+    if [[ "${status}" == 0 ]]; then continue; fi
+    failed+="${failed:+, }${database}"
+    if ! is_one_of "${status}" 75 78; then result=70; fi # see `die`
+  done
+  if [[ -n "${failed}" ]]; then
+    info "Not finished: ${failed}. The errors are above"
+    exit "${result}"
+  fi
+}
+
+# Sends a request and waits for its task. An update can outlast the script, so the next run waits for the same one.
+# The kind is removal, addition or withdrawal. The note stays in the record until the caller deletes it.
+update_database() {
+  local database="$1" kind="$2" query="$3"
+  local directory task
+  directory=$(get_database_directory "${database}")
+  task=$(find_update_to_resume "${database}" "${kind}")
+  if [[ -z "${task}" ]]; then
+    if ! is_released "${database}"; then require_no_hold "${database}" "${directory}/${kind}.json"; fi
+    require_unchanged_spec "${database}"
+    # Rarely: --release is given
+    if is_released "${database}"; then release_database "${database}"; fi
+    note_update "${database}" "${kind}"
+    task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
+    # shellcheck disable=SC2016  # jq variables
+    edit_removal_record "${database}" --arg task "${task}" '.update.task = $task'
+    get_stored_value "/database_specs/${database}" >"${directory}/stored.json"
+  fi
+  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}"
+  # shellcheck disable=SC2016  # jq variables
+  edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
+  require_completed_task "the update of ${database}"
+}
+
+# An update fails unless each of its nodes has a primary, and no amount of waiting gives a held node one.
+require_no_hold() {
+  local database="$1" request_file="$2"
+  local hold held
+  hold=$(get_hold_name)
+  held=$(get_keys_below "/patroni/${database}:" | jq -r --slurpfile request "${request_file}" --arg hold "${hold}" \
+    '. as $keys | [$request[0].spec.nodes[].name | select($keys["\(.)/leader"] == $hold)] | join(", ")')
+  if [[ -n "${held}" ]]; then
+    die 75 "database ${database} has no primary on ${held}, because promotions are held" \
+      'run recover.sh again, and follow its warning about the held node'
+  fi
+}
+
+# An update replaces the whole spec, and deletes the data of any node that it leaves out.
+require_unchanged_spec() {
+  local database="$1"
+  local directory current
+  directory=$(get_database_directory "${database}")
+  current=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
+  if [[ "${current}" != "$(<"${directory}/stored.json")" ]]; then
+    die 75 "the spec of database ${database} has changed since this script read it" \
+      'run this script again, which starts from the new spec'
+  fi
+}
+
+# This comes before the request, whose response may never arrive. Task ids sort by time.
+note_update() {
+  local database="$1" kind="$2"
+  local latest released=false
+  latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_unreadable "${database}"
+  if is_released "${database}"; then released=true; fi
+  # shellcheck disable=SC2016  # jq variables
+  edit_removal_record "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson released "${released}" \
+    '.update = {$kind, $after, $released}'
+}
+
+# Prints the note on the last update that these scripts sent, with its task and one of these outcomes, or nothing:
+#   running, completed   it only needs to be waited for
+#   failed               this includes one that --release gives up, unless --release itself sent it
+#   superseded           it failed, and somebody else has updated the database since
+get_noted_update() {
+  local database="$1"
+  local directory note updates task released=false
+  directory=$(get_database_directory "${database}")
+  note=$(jq -c '.update // empty' "${directory}/record.json")
+  if [[ -z "${note}" ]]; then return 0; fi
+  updates=$(get_database_tasks "${database}" \
+    | jq -c --argjson note "${note}" 'map(select(.type == "update" and .task_id > $note.after))') || return
+  task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}")
+  if [[ -z "${task}" ]]; then return 0; fi
+  if is_released "${database}"; then released=true; fi
+  # shellcheck disable=SC2016  # jq variables
+  api_query "/v1/databases/${database}/tasks/${task}" -c --argjson note "${note}" --arg task "${task}" \
+    --argjson updates "${updates}" --argjson released "${released}" '
+    ($note.status // .status) as $status | $note + {$task, outcome: (
+      if $status == "completed" then "completed"
+      elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
+      elif any($updates[]; .status == "completed") then "superseded"
+      else "failed" end)}'
+}
+
+# Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.
+find_update_to_resume() {
+  local database="$1" kind="$2"
+  local directory update
+  directory=$(get_database_directory "${database}")
+  update=$(get_noted_update "${database}") || die_unreadable "${database}"
+  jq -nr --argjson update "${update:-null}" --arg kind "${kind}" '
+    def placement: [.spec | .nodes, .services | .[]? | [.name // .service_id, (.host_ids | sort)]] | sort;
+    select((input | placement) == (input | placement))
+    | $update | select(.kind == $kind and IN(.outcome; "running", "completed")).task' \
+    "${directory}/request.json" "${directory}/${kind}.json"
+}
+
+# An operation that waits for a lost host would resume on its replacement, so it is cancelled. It cannot finish
+# cancelling without that host either, but a database that is marked as failed accepts a new operation.
+release_database() {
+  local database="$1"
+  local tasks task path entry
+  tasks=$(get_database_tasks "${database}" | jq -r '.[] | select(.status | IN("pending", "running")).task_id') \
+    || die_unreadable "${database}"
+  for task in ${tasks}; do
+    path="/v1/databases/${database}/tasks/${task}"
+    # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
+    if run api_get "${path}/cancel"; then
+      info "Cancelled task ${task} of database ${database}"
+      poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
+    else
+      warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
+    fi
+  done
+  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
+  # Change: etcdctl put <key root>/databases/${database} (bypasses the API, to mark it as failed)
+  run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
+}

@@ -1,0 +1,76 @@
+# Verifies every database by what its instances answer. The API only says which instances there should be.
+
+# Prints the current row of a database. Fails if the API or etcd could not be read.
+get_database_row() {
+  local database="$1"
+  local file="${SCRATCH}/sampled-${database}.json" evidence stopped='' lost='' quarantined='' held='' failed_before=''
+  if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
+  get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
+  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
+    jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
+    return
+  elif ! can_query_database "${file}"; then
+    jq -c --arg host "${HOST}" '{id, problems: [], is_final: true,
+      unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
+    return
+  fi
+  evidence=$(collect_evidence "${file}") || return
+  if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
+    held=$(get_keys_below plan-recovery/holds/ | jq -r 'keys[]') || return
+  fi
+  if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
+    stopped=$(list_stopped_instances "${database}") || return
+    lost=$(list_lost_instances "${database}") || return
+    quarantined=$(get_quarantined_instances | jq -r .id) || return
+  fi
+  cat -- "${file}" - <<<"${evidence}" \
+    | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
+}
+
+# Writes the current row of each database to a file, several at a time. The file is empty if the row could not be read.
+sample_databases() (
+  local ids="$1"
+  local database row
+  for database in ${ids}; do
+    wait_for_job_slot
+    {
+      row=$(get_database_row "${database}" 2>/dev/null) || row=''
+      echo "${row}" >"${SCRATCH}/row-${database}"
+    } &
+  done
+  wait
+)
+
+# Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
+# may still be starting or catching up.
+prove_databases() {
+  local deadline databases database row pending reported=''
+  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
+  databases="${LAST_STATE}"
+  while [[ -n "${databases}" ]]; do
+    pending=''
+    sample_databases "${databases}"
+    for database in ${databases}; do
+      row=$(<"${SCRATCH}/row-${database}")
+      if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
+        echo "${row}"
+      elif is_before "${deadline}"; then
+        pending+="${pending:+ }${database}"
+      elif [[ -n "${row}" ]]; then
+        echo "${row}"
+      else
+        die_unreadable_databases
+      fi
+    done
+    databases="${pending}"
+    if [[ -z "${pending}" ]]; then break; fi
+    if [[ "${pending}" != "${reported}" ]]; then info "Waiting for the instances and subscriptions of ${pending// /, }"; fi
+    reported="${pending}"
+    sleep 5
+  done | jq -sc 'sort_by(.id)[]'
+}
+
+die_unreadable_databases() {
+  die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
+}

@@ -1,0 +1,194 @@
+# Writing backups. An archive is built in snapshots/.partial, and gets its name once it is verified and on disk.
+
+# Points etcdctl at this host's member. Without a leader, nobody can log in to it.
+require_live_etcd() {
+  export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
+  if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
+    die 75 "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
+      'run triage.sh; once the cluster is healthy, run this script again'
+  fi
+}
+
+# A backup briefly needs room for two copies of the database. It never takes the room that a recovery would need.
+require_backup_space() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots"
+  local devices size available
+  if [[ -L "${directory}" && ! -d "${directory}" ]] \
+    || { findmnt --fstab --mountpoint "${directory}" && ! mountpoint "${directory}"; } >/dev/null 2>&1; then
+    die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
+  fi
+  directory=$(get_existing_parent "${directory}")
+  devices=$(stat -L -c %d -- . "${directory}" | sort -u | wc -l)
+  if ((devices == 1)); then
+    require_free_space etcd 5
+    return
+  fi
+  size=$(du -kL etcd/member/snap/db | cut -f 1)
+  available=$(df -k --output=avail "${directory}" | tail -n 1)
+  if ((available <= 2 * size)); then
+    die 78 "${directory} has ${available// /} KiB free, but $((2 * size)) KiB are needed" \
+      'free up space there, then run this script again'
+  fi
+}
+
+# What an interrupted backup has left may be all that fills the disk, so create_backup checks after removing it.
+require_room_for_backup() {
+  require_backup_disk
+  if [[ ! -d plan-recovery/snapshots/.partial ]]; then require_backup_space; fi
+}
+
+require_backup_disk() {
+  require_responding "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
+}
+
+# Keeps other backups and rehearsals out. On a host's very first backup, there is nothing to lock yet.
+lock_backups() {
+  if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi
+  exec {BACKUP_LOCK_FD}<plan-recovery
+  if ! flock --nonblock "${BACKUP_LOCK_FD}"; then
+    die 75 'another backup or rehearsal is running on this machine' 'wait for it, then run this script again'
+  fi
+}
+
+# A share or a transfer can hang at any moment, and must not keep a recovery waiting.
+admit_recovery() {
+  lock_backups
+  flock --unlock "${LOCK_FD}"
+}
+
+remove_partial_backup() {
+  if [[ -n "${STAGING_DIR}" ]]; then run rm -rf -- "${STAGING_DIR:?}"; fi
+}
+
+# Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
+# does not: an incomplete backup is better than none.
+create_backup() {
+  local trailer_check
+  admit_recovery
+  STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
+  EXIT_HOOKS+=(remove_partial_backup)
+  remove_partial_backup
+  require_backup_space
+  run mkdir -p -- "${STAGING_DIR}" "${SCRATCH}/contents"
+  collect_configuration "${SCRATCH}/contents" "$@"
+
+  # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
+  # Change: etcdctl snapshot save <file> (for a new archive in plan-recovery/snapshots)
+  run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
+    --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
+  has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
+  trailer_check="$!"
+  write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
+  wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
+  pack_archive "${SCRATCH}/contents"
+  run rm -f -- "${STAGING_DIR}/snapshot.db"
+  run sync -- "${STAGING_DIR}/archive.tar" || reject_new_backup 'it could not be flushed to disk'
+
+  BACKUP_FILE=$(get_next_archive_path)
+  run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
+  run sync -- "${BACKUP_FILE%/*}"
+  record_backup "${SCRATCH}/contents/manifest.json"
+  remove_partial_backup
+  info "Saved: ${BACKUP_FILE}"
+}
+
+reject_new_backup() {
+  local problem="$1"
+  die 1 "the new backup failed verification and was discarded: ${problem}" \
+    'run this script again; if it fails again, check dmesg for disk errors and run triage.sh'
+}
+
+note_missing() {
+  local item="$1"
+  MISSING+="${MISSING:+; }${item}"
+}
+
+# Copies everything except the snapshot into a directory.
+collect_configuration() {
+  local directory="$1"
+  local size
+  run cp -RLp -- certificates generated.config.json "${directory}/"
+  collect_files "${directory}" "${@:2}"
+  collect_service_files "${directory}"
+  describe_control_plane >"${directory}/running.json"
+  size=$(du -sk -- "${directory}" | cut -f 1)
+  if ((size > 8192)); then # see read_archive_head
+    die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
+      'remove the large files from before.files or certificates/'
+  fi
+}
+
+# Prints what is really running, which the inventory only claims to describe.
+describe_control_plane() {
+  local version tls_files service etcd_version
+  version=$(get_api_version "${API_URL}")
+  tls_files=$(list_tls_files 2>/dev/null) || tls_files=''
+  service=$(describe_service)
+  etcd_version=$(get_tool_version etcdutl version)
+  jq --arg version "${version}" --arg tls_files "${tls_files}" --arg etcd "${etcd_version}" \
+    '{$version, tlsFiles: ($tls_files / "\n")} + . | .tools += {$etcd}' <<<"${service}"
+}
+
+collect_files() {
+  local directory="$1"
+  local path target
+  for path in "${@:2}"; do
+    if [[ "${path}" == /* && -f "${path}" ]]; then
+      target=$(realpath --no-symlinks -- "${path}")
+      if [[ -e "${directory}/files${target}" ]]; then continue; fi
+      run install -D -m 600 -- "${path}" "${directory}/files${target}"
+    elif [[ -n "${path}" ]]; then
+      note_missing "${path}"
+    fi
+  done
+}
+
+# Describes the snapshot and the files in a directory, in manifest.json there.
+write_manifest() {
+  local directory="$1" snapshot="$2"
+  local hashing created voters facts snapshot_ca own_ca checksums
+  created=$(date +%s)
+  hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
+  hashing="$!"
+  voters=$(get_voters)
+  facts=$(get_snapshot_facts "${snapshot}") || reject_new_backup 'etcdutl cannot read the snapshot'
+  wait "${hashing}"
+  snapshot_ca=$(jq -r .ca <<<"${facts}")
+  own_ca=$(get_ca_fingerprint "${directory}/certificates/ca.crt")
+  [[ "${snapshot_ca}" == "${own_ca}" ]] \
+    || reject_new_backup 'the snapshot and certificates/ belong to different clusters'
+
+  checksums=$(cd -- "${directory}" && find . -type f -printf '%P\0' | sort -z \
+    | xargs -0 sha256sum --zero | tr '\0' '\n')
+  checksums+=$'\n'"$(<"${SCRATCH}/snapshot.sha256")  snapshot.db"
+  jq -nR --arg cluster "${CLUSTER}" --arg host "${HOST}" --argjson created "${created}" --argjson facts "${facts}" \
+    --arg missing "${MISSING}" --arg voters "${voters}" \
+    '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
+      + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
+    <<<"${checksums}" >"${directory}/manifest.json"
+}
+
+get_next_archive_path() {
+  local newest timestamp sequence=1
+  newest=$(list_archives | sed -n 1p)
+  if [[ "${newest}" =~ ([0-9]+)\.tar$ ]]; then sequence=$((BASH_REMATCH[1] + 1)); fi
+  timestamp=$(date -u +%Y%m%dT%H%M%SZ)
+  printf '%s\n' "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-${timestamp}-${sequence}.tar"
+}
+
+# watch.sh reads this record.
+record_backup() {
+  local manifest="$1"
+  local record
+  record=$(jq -r --arg file "${BACKUP_FILE}" '"time \(.created)", "file \($file)", "revision \(.revision)",
+    "complete \(if .missing == "" then "yes" else "no" end)"' "${manifest}")
+  run write_file plan-recovery/backup <<<"${record}"
+}
+
+require_complete_backup() {
+  local missing="$1"
+  if [[ -n "${missing}" ]]; then
+    die 1 "${BACKUP_FILE} is incomplete. Missing: ${missing}" \
+      "supply what is missing or correct the inventory, then run: bash before/snapshot-on-${HOST}.sh --apply"
+  fi
+}

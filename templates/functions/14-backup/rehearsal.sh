@@ -1,0 +1,125 @@
+# The rehearsal: restore the newest archive in a directory of its own, and compare it with the running cluster.
+
+# From here on, any failure is recorded. Otherwise watch.sh would keep reporting the last success.
+begin_rehearsal() {
+  lock_backups
+  RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_FILE='' BACKUP_REVISION=0 RESTORE_SECONDS=0
+  if ! is_dry_run; then EXIT_HOOKS+=(end_rehearsal); fi
+  require_backup_disk
+  BACKUP_FILE=$(list_archives | sed -n 1p)
+}
+
+# After a failure, the log of the temporary etcd stays.
+end_rehearsal() {
+  local now
+  if [[ ! -d plan-recovery ]]; then return; fi
+  remove_rehearsal_data
+  now=$(date +%s)
+  printf '%s\n' "time ${now}" "result ${REHEARSAL_RESULT}" "snapshot ${BACKUP_FILE}" "revision ${BACKUP_REVISION}" \
+    "seconds ${RESTORE_SECONDS}" | run write_file plan-recovery/rehearsal
+}
+
+remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapshot.db"; }
+
+require_known_voters() {
+  local voters voter
+  if ! voters=$(get_known_voters "${PEER_URL}"); then
+    die 75 "${PEER_URL} does not list the etcd members" \
+      'check the peer port in the inventory, then run this script again'
+  fi
+  for voter in ${voters//,/ }; do
+    if [[ "${voter}" != '(unstarted)' ]]; then require_known_server "${voter}"; fi
+  done
+}
+
+get_current_revision() { etcdctl_timed get -w json plan-recovery | jq -e .header.revision; }
+
+# Sets LIVE_KEYS to the etcd keys of the hosts and databases that the API lists.
+load_live_keys() {
+  local kind
+  LIVE_KEYS=''
+  for kind in hosts databases; do
+    if ! LIVE_KEYS+=" $(api_request 15 -f "${API_URL}/v1/${kind}" \
+      | jq -nr --arg kind "${kind}" 'input | .[$kind] // [] | "/\($kind)/\(.[].id)"' 2>/dev/null)"; then
+      die 75 "the API at ${API_URL} does not list the ${kind}" \
+        'run triage.sh; once the cluster is healthy, run this script again'
+    fi
+  done
+}
+
+# Runs phase 1's checks as on a new machine that has only the archive. From here on, etcd and etcdctl use only
+# the archive's credentials.
+verify_rehearsed_backup() {
+  local missing voter
+  admit_recovery
+  run renice -n 10 -p "$$" || true
+  run ionice -c 3 -p "$$" || true
+  LIVE_REVISION=$(get_current_revision)
+  SOURCE='backup' CREDENTIALS_DIR='' NEW_MACHINE='yes'
+  load_backup
+  if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
+  for voter in ${BACKUP_VOTERS}; do
+    if ! is_one_of "${voter}" "${SERVERS[@]}"; then fail_rehearsal "lists the unknown server ${voter}"; fi
+  done
+  missing=$(jq -r .missing "${CREDENTIALS_DIR}/manifest.json")
+  require_complete_backup "${missing}"
+  require_service_in_backup "${CREDENTIALS_DIR}"
+  require_recoverable_host "${CREDENTIALS_DIR}"
+  require_room_to_restore
+}
+
+# The arguments are further options for etcdutl.
+restore_rehearsed_backup() {
+  local started failure
+  started=$(get_uptime)
+  remove_rehearsal_data
+  run mkdir -p -- "${RUN_DIR}"
+  run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${RUN_DIR}/snapshot.db"
+  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db --data-dir ${RUN_DIR}/copy ...
+  restore_snapshot "${RUN_DIR}/snapshot.db" "${RUN_DIR}/copy" "$@"
+  if ! flock --timeout 10 "${LOCK_FD}"; then # it would need the same ports
+    die 75 'a recovery script is running on this machine' 'wait for it, then run this script again'
+  fi
+  # Change: etcd --data-dir ${RUN_DIR}/copy ... --force-new-cluster ... (on loopback only)
+  if ! start_temporary_etcd "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; then
+    failure=$(get_etcd_failure)
+    die 78 "etcd does not start on the restored data: ${failure:-no error reported}" \
+      "read ${DATA_DIR}/${RUN_DIR}/etcd.log, correct the cause, then run this script again"
+  fi
+  RESTORE_SECONDS=$(($(get_uptime) - started))
+}
+
+compare_with_cluster() {
+  local voters root keys key
+  voters=$(get_voters)
+  if [[ "${voters}" != "${HOST}" ]]; then fail_rehearsal "restores with the voting members ${voters}"; fi
+  root=$(get_key_root)
+  keys=$(
+    etcdctl_timed get --prefix --keys-only "${root}/hosts/"
+    etcdctl_timed get --prefix --keys-only "${root}/databases/"
+  )
+  for key in ${LIVE_KEYS}; do
+    if ! is_listed "${root}${key}" "${keys}"; then fail_rehearsal "does not contain ${key}"; fi
+  done
+}
+
+# A backup that is a whole revision bump behind was taken before the last recovery.
+finish_rehearsal() {
+  local token_window="$1" revision_bump="$2"
+  local created now elapsed loss needs writes=$((LIVE_REVISION - BACKUP_REVISION))
+  stop_temporary_etcd
+  run rm -rf -- "${RUN_DIR:?}"
+  created=$(jq -r .created "${CREDENTIALS_DIR}/manifest.json")
+  now=$(date +%s)
+  if ((created > now)); then fail_rehearsal 'is dated in the future, so its age is unknown'; fi
+  if ((writes < 0)); then fail_rehearsal "has revision ${BACKUP_REVISION}, but the cluster is at ${LIVE_REVISION}"; fi
+  elapsed=$(get_age "${created}")
+  loss="${writes} writes from the last ${elapsed} would be lost"
+  if ((now - created >= 48 * 3600 || (revision_bump > 0 && writes >= revision_bump))); then
+    fail_rehearsal "is out of date: ${loss}"
+  fi
+  REHEARSAL_RESULT='passed' RESTORE_SECONDS=$((RESTORE_SECONDS + token_window))
+  info "This cluster could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
+  needs=$(get_recorded '[.image, (.tools | to_entries[] | select(.value != "") | "\(.key) \(.value)")] - [null] | join(", ")')
+  if [[ -n "${needs}" ]]; then info "Besides the bundle and the archive, a new machine needs: ${needs}"; fi
+}

@@ -1,0 +1,164 @@
+# What a backup needs in order to recreate the Control Plane's services in a new Swarm.
+
+# Converts the output of "docker service inspect" to a stack file. It fails for services that use secrets or configs,
+# which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
+render_stack_file() {
+  jq -r --arg stack "${STACK}" '
+    def quote: tojson | split("$") | join("$$");
+    def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
+    def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
+    def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
+    def volume: {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
+      + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
+      | with_entries(select(.value != null));
+    def service: .TaskTemplate.ContainerSpec as $container
+      | if ($container.Secrets + $container.Configs | length) > 0 then error("secrets or configs") else . end
+      | "  \(.Name | ltrimstr($stack + "_") | quote):",
+        (.Labels."com.docker.stack.image" // $container.Image | field("    "; "image")),
+        ($container
+          | (.Command | field("    "; "entrypoint")), (.Args | field("    "; "command")),
+            (.User | field("    "; "user")), (.Dir | field("    "; "working_dir")),
+            (.Hostname | field("    "; "hostname")), (.Labels | own_labels | field("    "; "labels")),
+            (.CapabilityAdd | field("    "; "cap_add")), (.CapabilityDrop | field("    "; "cap_drop")),
+            (.DNSConfig.Nameservers | field("    "; "dns")), (.DNSConfig.Search | field("    "; "dns_search")),
+            ([.Hosts[]? | split(" ") | "\(.[1:][]):\(.[0])"] | list("    "; "extra_hosts")),
+            (.Env | list("    "; "environment")), ([.Mounts[]? | volume] | list("    "; "volumes"))),
+        "    networks: [host]", "    deploy:", "      placement:",
+        (.TaskTemplate.Placement.Constraints // error("no placement") | list("        "; "constraints"));
+    "version: \"3.8\"", "services:", (.[].Spec | service),
+    "networks:", "  host:", "    name: host", "    external: true",
+    ([.[].Spec.TaskTemplate.ContainerSpec.Mounts[]? | select(.Type == "volume") | .Source | values | {(.): {name: .}}]
+      | add | field(""; "volumes"))'
+}
+
+# Prints a stack file for the services that are deployed now. Only a manager can do this.
+export_stack_file() {
+  local listing
+  local -a services
+  listing=$(docker_once service ls --quiet --filter "label=com.docker.stack.namespace=${STACK}") || return
+  if [[ -z "${listing}" ]]; then return 1; fi
+  mapfile -t services <<<"${listing}"
+  docker_once service inspect "${services[@]}" | render_stack_file
+}
+
+# Prints the paths on this host that the container mounts, or that its variables name.
+list_container_paths() {
+  local container="$1"
+  local mounts
+  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  jq -r '.[] | select(.Type != "volume").Source' <<<"${mounts}"
+  jq -r '.Config.Env[]? | capture("^[^=]+=(?<path>/.*)").path' <<<"${container}" | map_container_paths "${mounts}"
+}
+
+# Prints the files on this host that the Control Plane's container needs in order to start. A large file is a program
+# rather than configuration.
+list_service_files() {
+  local container paths path
+  container=$(inspect_own_container) || return
+  get_config_path "${container}"
+  paths=$(list_container_paths "${container}")
+  while IFS= read -r path; do
+    if is_responding "${path}"; then find -L "${path}" -maxdepth 0 -type f -size -1025k || true; fi
+  done <<<"${paths}"
+  list_tls_files
+}
+
+# Prints the image, the variables and the mounted directories of the Control Plane's container, as JSON.
+describe_service() {
+  local container paths path docker_version
+  local -a directories=()
+  container=$(inspect_own_container 2>/dev/null) || container='{}'
+  docker_version=$(docker_once info --format '{{json .}}' 2>/dev/null | jq -r '.ServerVersion // ""') || true
+  paths=$(jq -r '.Mounts[]? | select(.Type != "volume" and .Destination != "/plan-recovery").Source' <<<"${container}")
+  while IFS= read -r path; do
+    if ! is_responding "${path}" || [[ -d "${path}" ]]; then directories+=("${path}"); fi
+  done <<<"${paths}"
+  jq --arg docker "${docker_version}" \
+    '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}}' \
+    --args "${directories[@]}" <<<"${container}"
+}
+
+collect_service_files() {
+  local directory="$1"
+  local listing
+  local -a paths
+  if ! listing=$(list_service_files 2>/dev/null); then
+    note_missing "the files that ${SERVICE} uses (Docker cannot inspect its container)"
+  fi
+  mapfile -t paths <<<"${listing}"
+  collect_files "${directory}" "${paths[@]}"
+  collect_stack_file "${directory}/stack.yaml"
+  if [[ -s "${directory}/stack.yaml" ]]; then collect_stack_dependencies "${directory}"; fi
+}
+
+collect_stack_dependencies() {
+  local directory="$1"
+  local stack listing
+  local -a paths
+  stack=$(read_stack_file "${directory}/stack.yaml")
+  listing=$(list_stack_files "${stack}")
+  mapfile -t paths <<<"${listing}"
+  collect_files "${directory}" "${paths[@]}"
+  listing=$(list_external_objects "${stack}" | paste -sd ,)
+  if [[ -n "${listing}" ]]; then
+    note_missing "${listing//,/, } (external, so stored only in the Swarm: define it in the stack file)"
+  fi
+}
+
+# Takes the inventory's stack file, or else exports the running services. A worker can only use a file.
+collect_stack_file() {
+  local target="$1"
+  local exported expected
+  expected=$(get_stack_file)
+  if [[ -s "${STACK_FILE}" ]]; then
+    run cp -L -- "${STACK_FILE}" "${target}"
+  elif exported=$(export_stack_file 2>/dev/null); then
+    printf '%s\n' "${exported}" >"${target}"
+  elif [[ -s "${expected}" ]]; then
+    run cp -L -- "${expected}" "${target}"
+  elif docker_once info --format '{{json .}}' 2>/dev/null \
+    | jq -ne 'input.Swarm | .LocalNodeState == "active" and .ControlAvailable == false' >/dev/null 2>&1; then
+    warn "this backup has no stack file, because a Swarm worker cannot export one: copy yours to ${expected}"
+  else
+    note_missing "${expected} (stack ${STACK} could not be exported instead)"
+  fi
+}
+
+require_service_in_backup() {
+  local directory="$1"
+  local expected
+  expected=$(get_stack_file)
+  if [[ ! -s "${directory}/stack.yaml" ]]; then
+    die 78 "${BACKUP_FILE} has no stack file, which a new Swarm would need" \
+      "copy yours to ${expected}, run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
+  fi
+  require_deployable_stack "${directory}/stack.yaml"
+}
+
+# A worker revives nothing: it would create a new Swarm from the stack file.
+require_revivable_swarm() {
+  local role
+  load_docker_info
+  role=$(get_docker_info '.Swarm | "\(.LocalNodeState):\(.ControlAvailable)"')
+  if [[ "${role}" == 'active:false' ]]; then return; fi
+  require_swarm_manager
+  require_no_autolock
+}
+
+# Prints the Swarm's row of list_exposure, given the API's host entries. A manager that is no host keeps its address.
+assess_orchestrator_losses() {
+  local down="$1" hosts="$2"
+  local managers
+  managers=$(jq -c --argjson hosts "${hosts}" '[.Swarm.RemoteManagers[]? as $manager
+    | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${DOCKER_INFO}")
+  if [[ "${managers}" != '[]' ]]; then describe_quorum Swarm | assess_losses "${down}" "${managers}"; fi
+}
+
+# Prints what pgBackRest says about a repository of an instance on this host, as JSON.
+get_repository_info() {
+  local instance="$1" number="$2"
+  local container
+  container=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  docker_once exec "${container%%$'\n'*}" pgbackrest info --config /opt/pgedge/configs/pgbackrest.backup.conf \
+    --stanza db --repo "${number}" --output json
+}

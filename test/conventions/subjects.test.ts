@@ -1,0 +1,20 @@
+// The library can be read from the top: a subject calls only itself and earlier ones.
+
+import { expect, test } from 'vitest';
+import { parseFunctions } from '../../compiler/bash/functions.ts';
+import { loadSubjects } from '../../compiler/emit/library.ts';
+
+const subjects = loadSubjects();
+
+test.each(['swarm', 'systemd'] as const)('no subject calls a later one on %s', (orchestrator) => {
+  const functions = subjects.flatMap(({ folder, bash }) =>
+    parseFunctions(bash[orchestrator]).map(({ name, words }) => ({ folder, name, words })),
+  );
+  const backward = functions.flatMap((caller) =>
+    functions
+      .filter(({ folder, name }) => folder > caller.folder && caller.words.has(name))
+      .map(({ folder, name }) => `${caller.folder}/${caller.name} calls ${folder}/${name}`),
+  );
+  expect(functions.length).toBeGreaterThan(300);
+  expect(backward).toEqual([]);
+});
