@@ -2,7 +2,7 @@
 // What earlier releases wrote, opened by this program. fixtures/releases/COMMIT holds what the program of that
 // commit made: `before-the-incident` and, with `--lost host-2,host-3`, `lost` of the inventory
 // generated/before-the-incident; and what the scripts for `three-servers-two-lost` left in the fake world.
-// ddcce66 also has that bundle, whose scripts test/hazards/released-state.bats runs.
+// From ddcce66 on, it also has that bundle, whose scripts test/hazards/released-state.bats runs.
 
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -195,62 +195,65 @@ describe.each(releases)('of %s', (commit) => {
   });
 });
 
-describe.each(['53a20cd', '2a02352', 'ddcce66'])('reviewing a bundle of %s', (commit) => {
-  const original = join(place, commit, 'lost');
-  const digests = join(fixtures, commit, 'digests.txt');
-  const script = '02-restore-on-host-1.sh';
-  const editCopy = (change: (text: string) => string) => {
-    const copy = mkdtempSync(join(place, 'edited-'));
-    cpSync(original, copy, { recursive: true });
-    edit(copy, script, change);
-    return copy;
-  };
+describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744'])(
+  'reviewing a bundle of %s',
+  (commit) => {
+    const original = join(place, commit, 'lost');
+    const digests = join(fixtures, commit, 'digests.txt');
+    const script = '02-restore-on-host-1.sh';
+    const hasRuntime = !['53a20cd', '2a02352'].includes(commit);
+    const editCopy = (change: (text: string) => string) => {
+      const copy = mkdtempSync(join(place, 'edited-'));
+      cpSync(original, copy, { recursive: true });
+      edit(copy, script, change);
+      return copy;
+    };
 
-  test('--known accepts the digests that release printed', async () => {
-    expect((await reviewBundle(original, digests)).result?.fresh).toEqual([]);
-  });
+    test('--known accepts the digests that release printed', async () => {
+      expect((await reviewBundle(original, digests)).result?.fresh).toEqual([]);
+    });
 
-  test.each([
-    /^#!.*\n/u,
-    /^readonly .*\n/mu,
-    /^# -+ (functions|what the page).*\n/mu,
-    /^main\(\) \{.*\n/mu,
-    /$/u,
-  ])('--known notices a command inserted after %s', async (position) => {
-    const { result } = await reviewBundle(
-      editCopy((text) => text.replace(position, '$&reboot\n')),
-      digests,
-    );
-    expect(result?.fresh?.map(({ scripts }) => scripts)).toEqual([[script]]);
-  });
+    test.each([
+      /^#!.*\n/u,
+      /^readonly .*\n/mu,
+      /^# -+ (functions|what the page).*\n/mu,
+      /^main\(\) \{.*\n/mu,
+      /$/u,
+    ])('--known notices a command inserted after %s', async (position) => {
+      const { result } = await reviewBundle(
+        editCopy((text) => text.replace(position, '$&reboot\n')),
+        digests,
+      );
+      expect(result?.fresh?.map(({ scripts }) => scripts)).toEqual([[script]]);
+    });
 
-  test('--json lists conditional commands', async () => {
-    const { result } = await reviewBundle(original, null);
-    const commands = result?.kinds.find(({ paths }) => paths.includes(script))?.commands;
-    const conditionalMove =
-      commit === 'ddcce66'
+    test('--json lists conditional commands', async () => {
+      const { result } = await reviewBundle(original, null);
+      const commands = result?.kinds.find(({ paths }) => paths.includes(script))?.commands;
+      const conditionalMove = hasRuntime
         ? /^run mv -T -- \S+new" etcd$/u
         : /^(\?|run) mv -T -- \S*etcd'? \S+before\/etcd"$/u;
-    expect(commands).toContainEqual(expect.stringMatching(conditionalMove));
-  });
+      expect(commands).toContainEqual(expect.stringMatching(conditionalMove));
+    });
 
-  test('diff --json names changed functions, in the runtime and across releases', async () => {
-    const edited = editCopy((text) => text.replace(/^main\(\) \{.*\n/mu, '$&  :\n'));
-    const changedSince = commit === 'ddcce66' ? 'begin_run' : 'main';
-    for (const [other, name] of [
-      [edited, 'main'],
-      [newest, changedSince],
-    ] as const) {
-      const { said } = await inJson(['diff', original, other]);
-      expect(said).toHaveProperty(
-        'result.functions',
-        expect.arrayContaining([expect.objectContaining({ name, what: 'changed' })]),
-      );
-    }
-  });
-});
+    test('diff --json names changed functions, in the runtime and across releases', async () => {
+      const edited = editCopy((text) => text.replace(/^main\(\) \{.*\n/mu, '$&  :\n'));
+      const changedSince = { ddcce66: 'begin_run', cb1fd744: expect.any(String) }[commit] ?? 'main';
+      for (const [other, name] of [
+        [edited, 'main'],
+        [newest, changedSince],
+      ] as const) {
+        const { said } = await inJson(['diff', original, other]);
+        expect(said).toHaveProperty(
+          'result.functions',
+          expect.arrayContaining([expect.objectContaining({ name, what: 'changed' })]),
+        );
+      }
+    });
+  },
+);
 
-test.each(['2a02352', 'ddcce66'])(
+test.each(['2a02352', 'ddcce66', 'cb1fd744'])(
   'plan record reads the logs of %s, and leaves backups out of the incident',
   (commit) => {
     const archive = join(fixtures, commit, 'hosts.tar.gz');
