@@ -8,6 +8,7 @@ import type { Checks } from '../check/check.ts';
 import { describeAbsentHosts } from '../cluster/hosts.ts';
 import type { CompileResult } from '../pipeline/compile.ts';
 import { pluralize } from '../text/pluralize.ts';
+import { quoteShellWord } from '../text/shell-quote.ts';
 import { parseSingleValue } from './inventory-options.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 import { type ProgressLine, progressLine } from './progress.ts';
@@ -78,9 +79,12 @@ function findEntryDocument(directory: string): string {
   return existsSync(choice) ? choice : join(directory, 'RUNBOOK.md');
 }
 
-function formatReplaced({ manifest, keptAs }: Replaced, directory: string): string {
-  const old = `continue with the old one, which is now ${join(dirname(directory), keptAs)}`;
-  return `replaced the bundle sha256:${manifest.slice(0, 12)}…; if a recovery has begun with it, ${old}`;
+function formatReplaced({ manifest, keptAs }: Replaced, directory: string): readonly string[] {
+  const old = join(dirname(directory), keptAs);
+  return [
+    `replaced the bundle sha256:${manifest.slice(0, 12)}…; if a recovery has begun with it, continue with the old one, which is now ${old}`,
+    `see what changed: plan diff ${quoteShellWord(old)} ${quoteShellWord(directory)}`,
+  ];
 }
 
 export function formatBundleResult(result: NonNullable<CompileResult['result']>): string {
@@ -95,7 +99,7 @@ export function formatBundleResult(result: NonNullable<CompileResult['result']>)
   lines.push(
     `${directory}: ${pluralize(scripts, 'script')}, ${pluralize(files, 'file')}, ${stateLabels[result.state]}${describeAbsentHosts(result.absent)}`,
   );
-  if (result.replaced !== null) lines.push(formatReplaced(result.replaced, directory));
+  if (result.replaced !== null) lines.push(...formatReplaced(result.replaced, directory));
   lines.push(
     ...result.tools.map(({ architecture, name, version, ran }) => {
       const from = ran ? '' : ' (read from the binary, which was not run)';

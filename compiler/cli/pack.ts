@@ -1,11 +1,10 @@
 // `plan pack` creates archives for transfer to the hosts.
 
-import { basename } from 'node:path';
 import { Command } from 'commander';
 import type { Report } from '../diagnostics/result.ts';
-import type { Packed, PackedArchive } from '../pack/pack.ts';
+import type { Packed } from '../pack/pack.ts';
 import { pluralize } from '../text/pluralize.ts';
-import { quoteShellWord } from '../text/shell-quote.ts';
+import { formatDeliveryCommands } from './delivery.ts';
 import { setHelp } from './help.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 import { progressLine } from './progress.ts';
@@ -13,6 +12,7 @@ import { progressLine } from './progress.ts';
 interface PackOptions extends OutputOptions {
   readonly out?: string;
   readonly sign?: string;
+  readonly user?: string;
 }
 
 export function packCommand(): Command {
@@ -20,15 +20,20 @@ export function packCommand(): Command {
     .description('Pack a bundle into per-host archives and a complete one.')
     .argument('<directory>', 'bundle directory')
     .option('--out <directory>', 'write the archives to this directory (default: BUNDLE-packed)')
-    .option('--sign <path>', 'sign SHA256SUMS with this SSH private key');
+    .option('--sign <path>', 'sign SHA256SUMS with this SSH private key')
+    .option(
+      '--user <name>',
+      'SSH login for the printed commands, which use sudo unless it is root',
+    );
   return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan pack recovery': 'write recovery-packed/CLUSTER-HOST.tar.gz for each host',
+      'plan pack recovery --user admin': 'print commands that log in as admin',
       'plan pack recovery --sign ~/.ssh/id_ed25519': 'include a signature in each archive',
     },
     exits: { 0: 'packed', 1: 'the bundle does not match its SHA256SUMS', 2: 'could not run' },
     remark:
-      'Archives are reproducible. An existing archive with different contents is never overwritten.',
+      'Archives are reproducible. Those of an earlier bundle are moved to a subdirectory, replaced-N.',
   });
 }
 
@@ -43,12 +48,12 @@ async function run(directory: string, options: PackOptions): Promise<void> {
     line.clear();
   }
   if ((await printReport(packed, options)) && packed.result !== null)
-    print(formatPackResult(packed.result));
+    print(formatPackResult(packed.result, options.user ?? null));
 }
 
 /** Includes verification commands that need only tar and coreutils. */
-function formatPackResult(result: Packed): string {
-  const { archives, folder, manifest, signed } = result;
+function formatPackResult(result: Packed, user: string | null): string {
+  const { archives, folder, manifest, signed, replaced } = result;
   const [first] = archives;
   const name = first?.file.split('/').at(-1) ?? '';
   return [
@@ -56,6 +61,7 @@ function formatPackResult(result: Packed): string {
       const size = `${(bytes / 1_000_000).toFixed(1)} MB`;
       return `${file}: ${host ?? 'all hosts'}, ${pluralize(files, 'file')}, ${size}, ${state}`;
     }),
+    ...(replaced === null ? [] : [`moved the earlier archives to ${replaced}`]),
     `SHA256SUMS sha256:${manifest} (the same in every archive; compare it with the reviewed digest)`,
     ...(signed
       ? ['signed; check with: plan verify ARCHIVE --allowed-signers FILE --identity NAME']
@@ -64,26 +70,7 @@ function formatPackResult(result: Packed): string {
     'To unpack and verify an archive on its host:',
     `  tar -xzf ${name} && cd ${folder} && echo '${manifest}  SHA256SUMS' | sha256sum --check`,
     '  sha256sum --check --ignore-missing --quiet SHA256SUMS && echo checksums match',
-    ...formatDeliveryCommands(result),
+    ...formatDeliveryCommands(result, user),
     '',
   ].join('\n');
-}
-
-function formatDeliveryCommands({ archives, folder }: Packed): readonly string[] {
-  if (!archives.some(({ hasSetUp }) => hasSetUp)) return [];
-  const format = ({ file, address, sha256, hasSetUp }: PackedArchive) => {
-    const name = basename(file);
-    const steps = [
-      `cat >${name}`,
-      `echo "${sha256}  ${name}" | sha256sum --check`,
-      `tar -xzf ${name}`,
-      ...(hasSetUp ? [`bash ${folder}/set-up.sh --apply`] : []),
-    ];
-    return `  ssh root@${address} '${steps.join(' && ')}' <${quoteShellWord(file)}`;
-  };
-  return [
-    '',
-    'Or copy, verify and unpack each one over SSH. On a server, this also sets up backups and monitoring:',
-    ...archives.filter(({ address }) => address !== null).map(format),
-  ];
 }

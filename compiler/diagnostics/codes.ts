@@ -413,9 +413,9 @@ export const codes = {
     'Archives are made for every host, so the scripts of every host are needed. Pack the directory that "plan compile" wrote.',
   ),
   BUN037: error(
-    'a different archive already exists',
-    'Archives are reproducible, so the existing one holds a different bundle or signature. Ed25519 and RSA signatures are deterministic; ECDSA and hardware key signatures are not.',
-    'plan never overwrites an archive. Move it, or choose a different "--out".',
+    'another file has the name of an archive',
+    '"plan pack" moves the earlier archives of the same cluster to a subdirectory. This file is damaged, belongs to another cluster, or is not an archive.',
+    'plan never overwrites a file. Move it, or choose a different "--out".',
   ),
   BUN038: error(
     'archives cannot be written',

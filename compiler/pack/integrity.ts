@@ -20,6 +20,8 @@ export interface CheckedBundle {
   readonly sums: ReadonlyMap<string, string>;
   /** Null if no plan.json matches its checksum. */
   readonly cluster: z.infer<typeof planObject>['cluster'] | null;
+  /** The host to restore on, if the bundle was compiled for a loss of quorum. */
+  readonly recoveryHost: HostId | null;
   readonly scripts: ScriptHosts;
   readonly holders: ReadonlyMap<string, Holder>;
   /** The files that a per-host archive leaves out. */
@@ -63,6 +65,7 @@ export function checkIntegrity(name: string, scan: BundleScan): Result<{ bundle:
     manifest: sha256(text),
     sums,
     cluster,
+    recoveryHost: plans[0]?.recoveryHost ?? null,
     scripts,
     holders,
     omitted,
@@ -113,12 +116,19 @@ const planObject = z.object({
   }),
 });
 
+const incidentObject = z.object({
+  quorum: z.object({ verdict: z.literal('lost') }),
+  recovery: z.object({ host: id }),
+});
+
 function readPlanFile(path: string, json: string) {
   const [, folder] = /^((?:[^/]+\/)?)plan\.json$/u.exec(path) ?? [];
   if (folder === undefined) return [];
   try {
     const value: unknown = JSON.parse(json);
-    return [{ cluster: planObject.parse(value).cluster, scripts: mapScriptHosts(value, folder) }];
+    const { cluster } = planObject.parse(value);
+    const recoveryHost = incidentObject.safeParse(value).data?.recovery.host ?? null;
+    return [{ cluster, recoveryHost, scripts: mapScriptHosts(value, folder) }];
   } catch {
     return [];
   }

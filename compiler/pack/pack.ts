@@ -9,7 +9,7 @@ import type { Holder } from '../bundle/holders.ts';
 import { isExecutable } from '../bundle/modes.ts';
 import { openStagingArea } from '../bundle/staging.ts';
 import { exists, isFile } from '../bundle/tree.ts';
-import type { HostId } from '../cluster/hosts.ts';
+import { type HostId, hostState } from '../cluster/hosts.ts';
 import { createDiagnosticFactory } from '../diagnostics/diagnostic.ts';
 import { type Report, reportCannotRun, reportProblems } from '../diagnostics/result.ts';
 import { getErrorMessage } from '../io/read.ts';
@@ -24,6 +24,7 @@ import {
 } from './integrity.ts';
 import { scanBundle } from './scan.ts';
 import { signManifest } from './sign.ts';
+import { findSupersededArchives, setAside } from './supersede.ts';
 
 export interface PackRequest {
   /** Null: next to the bundle, with `-packed` after its name. */
@@ -38,7 +39,9 @@ export interface PackedArchive extends Written {
   /** Null: it is for all hosts. */
   readonly host: HostId | null;
   readonly address: string | null;
-  /** Whether its host has backups and monitoring to set up. */
+  /** As the inventory declares it. Null before an incident. */
+  readonly hostState: string | null;
+  /** Whether its host has backups and monitoring to set up. That needs quorum. */
   readonly hasSetUp: boolean;
   readonly files: number;
   readonly state: 'written' | 'unchanged';
@@ -50,13 +53,17 @@ export interface Packed {
   readonly folder: string;
   readonly manifest: string;
   readonly signed: boolean;
+  /** Null before an incident. */
+  readonly recoveryHost: HostId | null;
   readonly archives: readonly PackedArchive[];
+  /** The directory to which the archives of an earlier bundle were moved, if there were any. */
+  readonly replaced: string | null;
 }
 
 type Cluster = NonNullable<CheckedBundle['cluster']>;
 type Host = Cluster['hosts'][number];
 
-/** Packs a complete, verified bundle. Never overwrites a different archive. */
+/** Packs a complete, verified bundle. Never overwrites a file. */
 export async function packBundle(directory: string, request: PackRequest): Promise<Report<Packed>> {
   request.progress('Checking the bundle');
   const scanned = await scanBundle(directory, 'directory');
@@ -121,6 +128,8 @@ async function writeArchives(packing: Packing): Promise<Report<Packed>> {
   try {
     mkdirSync(work.fresh);
     const selectFiles = indexByHost(await compressFiles(packing));
+    const { manifest, recoveryHost } = bundle;
+    const canSetUp = recoveryHost === null && bundle.sums.has('set-up.sh');
     const archives: PackedArchive[] = [];
     const staged = new Map<string, string>();
     for (const host of [...cluster.hosts, null]) {
@@ -139,20 +148,26 @@ async function writeArchives(packing: Packing): Promise<Report<Packed>> {
         file,
         host: host?.id ?? null,
         address: Array.isArray(host?.addresses) ? String(host.addresses[0]) : null,
-        hasSetUp: host?.mode === 'server' && bundle.sums.has('set-up.sh'),
+        hostState: hostState.safeParse(host?.state).data ?? null,
+        hasSetUp: canSetUp && host?.mode === 'server',
         files: files.length,
         state: existing === null ? 'written' : 'unchanged',
         ...(existing ?? written),
       });
     }
+    const unchanged = new Set(archives.flatMap(({ file }) => (staged.has(file) ? [] : file)));
+    const superseded = await findSupersededArchives(out, cluster.name, unchanged);
     const conflicts = [...staged.keys()]
-      .filter(exists)
-      .map((file) => problem('BUN037', file, `${file} already exists with different contents`));
+      .filter((file) => exists(file) && !superseded.includes(file))
+      .map((file) =>
+        problem('BUN037', file, `${file} exists, and is not an archive of cluster ${cluster.name}`),
+      );
     if (conflicts.length > 0) return reportCannotRun(conflicts);
     mkdirSync(out, { recursive: true });
+    const replaced = superseded.length === 0 ? null : setAside(out, superseded);
     for (const [file, draft] of staged) renameSync(draft, file);
     const signed = unlisted.has(signatureName);
-    const result = { directory: out, folder, manifest: bundle.manifest, signed, archives };
+    const result = { directory: out, folder, manifest, signed, recoveryHost, archives, replaced };
     return { exit: 0, diagnostics: [], result };
   } finally {
     work.close();
@@ -244,7 +259,7 @@ const problem = createDiagnosticFactory({
     'Pack the directory that "plan compile" wrote, not one that was unpacked from a host archive.',
   ],
   BUN037: [
-    'Existing archives may be in use, so they are never overwritten.',
+    "plan sets aside only this cluster's earlier archives, and never overwrites a file.",
     'Move it, or pack to another directory with --out.',
   ],
   BUN038: ['No archive was written.', 'Fix the error above, or choose a different directory.'],

@@ -232,7 +232,7 @@ describe('the archives', () => {
     );
   });
 
-  test('packing again changes nothing, and a different archive is never overwritten', async () => {
+  test('packing again changes nothing, and another file is never overwritten', async () => {
     await packed(recovery);
     const again = await packBundle(recovery, { ...request, out });
     expect(new Set(again.result?.archives.map(({ state }) => state))).toEqual(
@@ -245,6 +245,21 @@ describe('the archives', () => {
     expect(readFileSync(join(out, 'acme-s-1.tar.gz'), 'utf8')).toBe('precious');
     expect(existsSync(join(out, 'acme-s-2.tar.gz'))).toBe(false);
     expect(readdirSync(out).filter((name) => name.startsWith('.'))).toEqual([]);
+  });
+
+  test("packing a changed bundle sets the old archives aside, including a departed host's", async () => {
+    const old = await packed(recovery);
+    writeFileSync(join(out, 'acme-notes.tar.gz'), 'precious');
+    const { archives, replaced, manifest } = await packed(candidates);
+    expect(replaced).toBe(join(out, 'replaced-1'));
+    for (const { file, sha256: sum } of old.archives) {
+      expect(sha256(readFileSync(file.replace(out, replaced ?? '')))).toBe(sum);
+    }
+    expect(readdirSync(out).sort()).toEqual([
+      ...['all', 'notes', 's-1', 's-2', 's-3'].map((name) => `acme-${name}.tar.gz`),
+      'replaced-1',
+    ]);
+    expect(await codesOf(archives[0]?.file ?? '', { digest: manifest })).toEqual(['0']);
   });
 
   test('an unusable destination fails at once', async () => {

@@ -58,7 +58,7 @@ export async function setUpAsNewUser(incident: Incident): Promise<void> {
     [...defaultPorts, backupServer.target, '', recipient],
   );
   await type(compile);
-  const logins = (await type(pack)).match(/ssh root@.*/gu) ?? [];
+  const logins = (await type(`${pack} --user root`)).match(/ssh root@.*/gu) ?? [];
   assert.equal(logins.length, servers.length);
   for (const login of logins)
     assert.match(await type(login), /Monitoring reports OK: .* is set up/su);

@@ -1,0 +1,41 @@
+// Sets aside the archives of a cluster's earlier bundle, so that a directory holds those of one bundle only.
+
+import { mkdirSync, readdirSync, renameSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { exists, isDirectory, isFile } from '../bundle/tree.ts';
+import { checkIntegrity } from './integrity.ts';
+import { scanBundle } from './scan.ts';
+
+/**
+ * Lists the cluster's archives in the directory, apart from the current ones. That includes the archive of a
+ * host that has left the cluster, but nothing that `plan pack` did not write.
+ */
+export async function findSupersededArchives(
+  directory: string,
+  cluster: string,
+  current: ReadonlySet<string>,
+): Promise<readonly string[]> {
+  const superseded: string[] = [];
+  for (const name of isDirectory(directory) ? readdirSync(directory) : []) {
+    const file = join(directory, name);
+    if (!name.startsWith(`${cluster}-`) || !name.endsWith('.tar.gz') || current.has(file)) continue;
+    if (isFile(file) && (await readClusterName(file)) === cluster) superseded.push(file);
+  }
+  return superseded;
+}
+
+async function readClusterName(file: string): Promise<string | undefined> {
+  const scanned = await scanBundle(file, 'archive');
+  const checked = scanned.ok ? checkIntegrity(file, scanned.scan) : null;
+  return checked?.ok ? checked.bundle.cluster?.name : undefined;
+}
+
+/** Moves the files to a new subdirectory, and returns its path. A sibling could be on another file system. */
+export function setAside(directory: string, files: readonly string[]): string {
+  let number = 1;
+  while (exists(join(directory, `replaced-${number}`))) number += 1;
+  const kept = join(directory, `replaced-${number}`);
+  mkdirSync(kept);
+  for (const file of files) renameSync(file, join(kept, basename(file)));
+  return kept;
+}
