@@ -2,6 +2,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
+import { addFileHeading, formatSubjectHeading } from './headings.ts';
 
 const orchestrators = ['swarm', 'systemd'] as const;
 type Orchestrator = (typeof orchestrators)[number];
@@ -9,9 +10,7 @@ type Orchestrator = (typeof orchestrators)[number];
 export interface Subject {
   /** Such as `11-promotion`. A subject calls only those that sort before it. */
   readonly folder: string;
-  readonly title: string;
-  readonly introduction: string;
-  /** Its functions for each orchestrator, including those that its jq and SQL files become. */
+  /** Its heading and its functions for each orchestrator, including those that its jq and SQL files become. */
   readonly bash: Readonly<Record<Orchestrator, string>>;
 }
 
@@ -19,29 +18,48 @@ const root = new URL('templates/functions/', packageRoot);
 const read = (path: string) => readFileSync(new URL(path, root), 'utf8');
 
 export function loadSubjects(): readonly Subject[] {
-  const paths = readdirSync(root, { recursive: true, encoding: 'utf8' })
+  return readdirSync(root)
+    .sort()
+    .map((folder) => {
+      const heading = loadHeading(Number.parseInt(folder, 10), folder);
+      const files = loadFiles(folder, listFiles(folder));
+      const join = (orchestrator: Orchestrator) =>
+        [
+          heading,
+          ...files.flatMap(({ path, bash }) => (isUsedOn(orchestrator, path) ? bash : [])),
+        ].join('\n');
+      return { folder, bash: { swarm: join('swarm'), systemd: join('systemd') } };
+    });
+}
+
+/** The functions that only triage.sh and watch.sh call. They are the last subject. */
+export function loadMonitoring(number: number): string {
+  const paths = ['triage', 'watch']
+    .flatMap((folder) => listFiles(`../${folder}`).map((name) => `${folder}/${name}`))
+    .filter((path) => path.endsWith('.sh'));
+  return [loadHeading(number, '../triage'), ...loadFiles('..', paths).map(({ bash }) => bash)].join(
+    '\n',
+  );
+}
+
+function listFiles(folder: string): readonly string[] {
+  return readdirSync(new URL(folder, root), { recursive: true, encoding: 'utf8' })
     .map((path) => path.replaceAll('\\', '/'))
     .sort();
-  const sources = paths.flatMap((path) => {
+}
+
+function loadHeading(number: number, folder: string): string {
+  const [title = '', ...lines] = read(`${folder}/README.md`).split('\n');
+  return formatSubjectHeading(number, title.replace(/^# /u, ''), lines.join('\n').trim());
+}
+
+function loadFiles(folder: string, paths: readonly string[]) {
+  return paths.flatMap((path) => {
     const convert = converters[path.slice(path.lastIndexOf('.'))];
-    return convert === undefined ? [] : { path, bash: convert(path) };
+    return convert === undefined
+      ? []
+      : { path, bash: addFileHeading(path, convert(`${folder}/${path}`)) };
   });
-  return paths
-    .filter((path) => !path.includes('/'))
-    .map((folder) => {
-      const [heading = '', ...lines] = read(`${folder}/README.md`).split('\n');
-      const join = (orchestrator: Orchestrator) =>
-        sources
-          .filter(({ path }) => path.startsWith(`${folder}/`) && isUsedOn(orchestrator, path))
-          .map(({ bash }) => bash)
-          .join('\n');
-      return {
-        folder,
-        title: heading.replace(/^# /u, ''),
-        introduction: lines.join('\n').trim(),
-        bash: { swarm: join('swarm'), systemd: join('systemd') },
-      };
-    });
 }
 
 /** A folder that is named after an orchestrator is only for that one. */

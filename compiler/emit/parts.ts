@@ -1,16 +1,21 @@
 // Splits an emitted script into its sections and reads its header. Works for every release.
 
-import { parseFunctions } from '../bash/functions.ts';
+import {
+  type Headings,
+  joinUnderHeadings,
+  parseHeadedFunctions,
+  removeHeadings,
+} from './headings.ts';
 import { memoize, memoizeLast } from './memoize.ts';
 import { quotedValue } from './templates.ts';
 
 /** A function, including the comment above it. */
-interface ScriptFunction {
+export interface ScriptFunction extends Headings {
   readonly name: string;
   readonly text: string;
 }
 
-/** Every line of a script is in exactly one of these. */
+/** Every line of a script is in exactly one of these, except for the headings of its functions. */
 export interface ScriptParts {
   /** The header, the constants and the main section. */
   readonly main: string;
@@ -57,7 +62,7 @@ const functionsMarker = '# ---- functions\n';
 const emittedSections = new Map<string, readonly ScriptFunction[]>();
 
 export function joinFunctions(functions: readonly ScriptFunction[]): string {
-  const text = functions.map((each) => each.text).join('\n\n');
+  const text = joinUnderHeadings(functions);
   emittedSections.set(`${functionsMarker}\n${text}\n\n`, functions);
   return text;
 }
@@ -73,9 +78,11 @@ const splitSharedSections = memoize((text) => {
 
 /** Separates the top-level functions from the remaining lines. */
 export function extractFunctions(text: string) {
-  const functions = parseFunctions(text).map(({ name, text }): ScriptFunction => ({ name, text }));
+  const functions = parseHeadedFunctions(text).map(
+    ({ definition: { name, text }, ...headings }): ScriptFunction => ({ name, text, ...headings }),
+  );
   const rest = functions.reduce((remaining, each) => remaining.replace(each.text, ''), text);
-  return { functions, rest: rest.replace(/\n{2,}/gu, '\n') };
+  return { functions, rest: removeHeadings(rest).replace(/\n{2,}/gu, '\n') };
 }
 
 /** A multi-line array constant. These list every host, and recur in most scripts of a bundle. */

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
 import type { Role } from '../plan/ir.ts';
 import { actions } from '../plan/names.ts';
-import { loadSubjects } from './library.ts';
+import { loadMonitoring, loadSubjects } from './library.ts';
 
 export type Templates = ReturnType<typeof loadTemplates>;
 
@@ -13,12 +13,6 @@ const folder = new URL('templates/', packageRoot);
 export function loadTemplates() {
   const read = (name: string) => readFileSync(new URL(name, folder), 'utf8');
   const listFiles = (directory: string) => readdirSync(new URL(directory, folder)).sort();
-  const readBash = (...directories: readonly string[]) =>
-    directories
-      .flatMap((directory) => listFiles(directory).map((name) => directory + name))
-      .filter((path) => path.endsWith('.sh'))
-      .map(read)
-      .join('\n');
   const subjects = loadSubjects();
   const scripts = Object.entries(actions).map(([role, action]) => [
     role,
@@ -43,7 +37,7 @@ export function loadTemplates() {
     triage: read('triage.sh.hbs'),
     watch: read('watch.sh.hbs'),
     /** The functions that only triage.sh and watch.sh call. */
-    monitoringLibrary: readBash('triage/', 'watch/'),
+    monitoringLibrary: loadMonitoring(subjects.length + 1),
     alerts: read('alerts.yml.hbs'),
     /** The jq programs of triage.sh. */
     evidence: ['facts', 'verdict', 'findings'].map((name) => read(`triage/${name}.jq`)).join('\n'),

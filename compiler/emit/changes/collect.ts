@@ -8,7 +8,7 @@
 import { type BashFunction, parseFunctions } from '../../bash/functions.ts';
 import { type Comment, flatten, type Outline } from '../../bash/syntax.ts';
 import type { Constants } from '../scripts/constants.ts';
-import type { Change, Condition } from './list.ts';
+import type { Condition, DeclaredChange } from './list.ts';
 import { evaluateWord, expandText, type Scope, type Value } from './scope.ts';
 
 export const declarationPattern = /^(Change|Irreversible): (.*?)(?: \(([^()]*)\))?$/u;
@@ -17,27 +17,15 @@ const conditionPattern = /^(When|Rarely): (.*)$/u;
 /** A variable may have the name of a function. */
 const takesVariableNames = /^(?:declare|local|mapfile|read|unset)$/u;
 
-/** A function, and the line of the script where its text starts. */
-interface PlacedFunction {
-  readonly definition: BashFunction;
-  readonly line: number;
-}
-
-/** The library functions of a script that can lead to a change. Their lines count from the first function. */
-export type ChangingFunctions = ReadonlyMap<string, PlacedFunction>;
+/** The library functions of a script that can lead to a change. */
+export type ChangingFunctions = ReadonlyMap<string, BashFunction>;
 
 export function findChangingFunctions(library: readonly BashFunction[]): ChangingFunctions {
-  const placed = new Map<string, PlacedFunction>();
-  let line = 1;
-  for (const definition of library) {
-    placed.set(definition.name, { definition, line });
-    line += definition.text.split('\n').length + 1;
-  }
   const changing = new Set(library.filter(declaresChange).map(({ name }) => name));
   for (const callee of changing) {
     for (const { name, words } of library) if (words.has(callee)) changing.add(name);
   }
-  return new Map([...placed].filter(([name]) => changing.has(name)));
+  return new Map(library.filter(({ name }) => changing.has(name)).map((each) => [each.name, each]));
 }
 
 export function declaresChange({ text }: Pick<BashFunction, 'text'>): boolean {
@@ -48,8 +36,6 @@ interface Source {
   readonly main: string;
   readonly library: ChangingFunctions;
   readonly constants: Constants;
-  /** The number of lines in the script before its main section, and before its functions. */
-  readonly linesBefore: { readonly main: number; readonly library: number };
 }
 
 type Predicate = (word: string) => boolean;
@@ -58,27 +44,30 @@ type Predicate = (word: string) => boolean;
 interface Path {
   readonly scope: Scope;
   readonly callers: readonly string[];
-  /** Turns a line of the function's source file into a line of the script. */
-  readonly shift: number;
-  readonly step: Change['step'];
+  /** The function that the statement is in. */
+  readonly definition: BashFunction;
+  readonly step: DeclaredChange['step'];
   readonly conditions: readonly Condition[];
 }
 
 /** In the order of execution. */
-export function collectChanges({ main, library, constants, linesBefore }: Source): Change[] {
+export function collectChanges({ main, library, constants }: Source): DeclaredChange[] {
   const own = new Map(parseFunctions(main).map((definition) => [definition.name, definition]));
   const isFunction = (word: string) => own.has(word) || library.has(word);
-  const changes: Change[] = [];
+  const changes: DeclaredChange[] = [];
 
-  function call(name: string, parameters: readonly Value[], path: Omit<Path, 'scope' | 'shift'>) {
-    const placed = library.get(name);
-    const definition = own.get(name) ?? placed?.definition;
+  function call(
+    name: string,
+    parameters: readonly Value[],
+    path: Omit<Path, 'scope' | 'definition'>,
+  ) {
+    const definition = own.get(name) ?? library.get(name);
     if (definition === undefined || path.callers.includes(name)) return;
     visit(definition.outline, {
       ...path,
       scope: { constants, parameters, variables: new Map(), isApply: name === 'apply' },
       callers: [...path.callers, name],
-      shift: placed ? linesBefore.library + placed.line - definition.line : linesBefore.main,
+      definition,
     });
   }
 
@@ -133,7 +122,7 @@ function readDeclarations(
   node: Extract<Outline, { comments: unknown }>,
   outer: Path,
   isFunction: Predicate,
-): readonly Change[] {
+): readonly DeclaredChange[] {
   return node.comments.flatMap(({ text, line }) => {
     const [, kind, declared, note = ''] = declarationPattern.exec(text) ?? [];
     const command = declared === undefined ? undefined : expandText(declared, outer.scope);
@@ -146,7 +135,7 @@ function readDeclarations(
       command,
       note: expandText(note, path.scope) ?? '',
       isIrreversible: kind === 'Irreversible',
-      line: line + path.shift,
+      place: `${path.definition.name}:${line - path.definition.line + 1}`,
       step: path.step,
       conditions: path.conditions,
     };

@@ -6,41 +6,46 @@ export interface Condition {
   readonly isRare: boolean;
 }
 
-export interface Change {
+export interface DeclaredChange {
   /** With the inventory's values. `$name` and `<name>` are known only at run time. */
   readonly command: string;
   readonly note: string;
   readonly isIrreversible: boolean;
-  /** The line of its declaration in the script. */
-  readonly line: number;
+  /**
+   * `FUNCTION:LINE` of its declaration, counting from the function's comment. Unlike a line of the script, it does not
+   * move when another function is edited.
+   */
+  readonly place: string;
   /** The function that the step calls, and the conditions for running the step. */
   readonly step: { readonly name: string; readonly conditions: readonly Condition[] };
   /** The conditions within the step. */
   readonly conditions: readonly Condition[];
 }
 
-/** Inserting the list moves the code below it, so the lines are adjusted by its length. */
-export function formatChangeList(changes: readonly Change[]): string {
-  const steps = new Map<string, readonly Change[]>();
+export interface Change extends DeclaredChange {
+  /** The line of its declaration in the script. */
+  readonly line: number;
+}
+
+export function formatChangeList(changes: readonly DeclaredChange[]): string {
+  const steps = new Map<string, readonly DeclaredChange[]>();
   for (const change of changes) {
     const heading = `#   ${change.step.name}:${formatConditions(change.step.conditions)}`;
     const listed = steps.get(heading) ?? [];
     if (!listed.some((other) => covers(other, change))) steps.set(heading, [...listed, change]);
   }
   if (steps.size === 0) return '#   none';
-  const addedLines = steps.size + [...steps.values()].flat().length - 1;
-  const formatEntry = ({ command, note, isIrreversible, line, conditions }: Change) =>
-    `# ${String(line + addedLines).padStart(7)} ${isIrreversible ? '!' : ' '} ${command}` +
-    `${note && `  (${note})`}${formatConditions(conditions)}`;
+  const formatEntry = ({ command, note, isIrreversible, place, conditions }: DeclaredChange) =>
+    `#     ${isIrreversible ? '!' : ' '} ${command}${note && `  (${note})`}${formatConditions(conditions)}  @${place}`;
   return [...steps]
     .flatMap(([heading, listed]) => [heading, ...listed.map(formatEntry)])
     .join('\n');
 }
 
 /** Whether a listed change is the same command, and happens whenever the other one does. */
-function covers(listed: Change, other: Change): boolean {
+function covers(listed: DeclaredChange, other: DeclaredChange): boolean {
   const isShared = ({ text }: Condition) => other.conditions.some((each) => each.text === text);
-  return listed.line === other.line && listed.command === other.command
+  return listed.place === other.place && listed.command === other.command
     ? listed.conditions.every(isShared)
     : false;
 }
@@ -51,8 +56,9 @@ function formatConditions(conditions: readonly Condition[]): string {
 
 const conditionsPart = String.raw`((?: {2}\[(?:rarely, )?if [^\]]*\])*)`;
 const headingLine = new RegExp(`^# {3}([a-z_]+):${conditionsPart}$`, 'u');
+/** An entry ends with its place. In an earlier release, it began with its line instead. */
 const entryLine = new RegExp(
-  String.raw`^# {3,}(\d+) ([! ]) (.*?)(?: {2}\(([^()]*)\))?${conditionsPart}$`,
+  String.raw`^#(?: {3,}(\d+)| {4}) ([! ]) (.*?)(?: {2}\(([^()]*)\))?${conditionsPart}(?: {2}@(\w+:\d+))?$`,
   'u',
 );
 
@@ -61,23 +67,43 @@ export function readChangeList(script: string): readonly Change[] | undefined {
   const header = script.slice(0, script.indexOf('\n\n'));
   const start = header.indexOf('\n# Changes, by step');
   if (start < 0) return undefined;
+  const locate = createLocator(script);
   const changes: Change[] = [];
   let step: Change['step'] = { name: '', conditions: [] };
   for (const text of header.slice(start).split('\n')) {
     const [, name, stepConditions = ''] = headingLine.exec(text) ?? [];
     if (name !== undefined) step = { name, conditions: readConditions(stepConditions) };
-    const [, line, mark, command, note = '', conditions = ''] = entryLine.exec(text) ?? [];
+    const [, line, mark, command, note = '', conditions = '', place = ''] =
+      entryLine.exec(text) ?? [];
     if (command === undefined) continue;
     changes.push({
       command,
       note,
       isIrreversible: mark === '!',
-      line: Number(line),
+      place,
+      line: line === undefined ? locate(place) : Number(line),
       step,
       conditions: readConditions(conditions),
     });
   }
   return changes;
+}
+
+/** Returns a function that turns a place into a line of the script, or into 0 if the script lacks the function. */
+function createLocator(script: string): (place: string) => number {
+  const linesBefore = new Map<string, number>();
+  let commentStart = 0;
+  for (const [index, line] of script.split('\n').entries()) {
+    if (line.startsWith('#')) continue;
+    const name = /^\w+(?=\(\) )/u.exec(line)?.[0];
+    if (name !== undefined) linesBefore.set(name, commentStart);
+    commentStart = index + 1;
+  }
+  return (place) => {
+    const [name = '', line] = place.split(':');
+    const before = linesBefore.get(name);
+    return before === undefined ? 0 : before + Number(line);
+  };
 }
 
 function readConditions(text: string): readonly Condition[] {
@@ -87,9 +113,11 @@ function readConditions(text: string): readonly Condition[] {
   }));
 }
 
-/** Removes the line numbers, which move with every edit of a shared function. */
+/** Removes the places and line numbers, which an edit of a shared function can move. */
 export function removeChangeLines(script: string): string {
-  return script.replace(/^# {3,}\d+ (?=[! ] )/gmu, '# ');
+  return script
+    .replace(/^# {3,}\d+ (?=[! ] )/gmu, '# ')
+    .replace(/^(# {5}[! ] .*) {2}@\w+:\d+$/gmu, '$1');
 }
 
 /** Removes the entries and step headings, which is all that follows the legend. */

@@ -3,12 +3,14 @@
 import { findReferences, parseFunctions, selectFunctions } from '../../bash/functions.ts';
 import type { Plan } from '../../plan/ir.ts';
 import { type ChangingFunctions, findChangingFunctions } from '../changes/collect.ts';
+import { parseHeadedFunctions } from '../headings.ts';
 import { memoize } from '../memoize.ts';
 import { joinFunctions } from '../parts.ts';
 import { render } from '../render.ts';
 import type { Templates } from '../templates.ts';
 import { type Constants, declareConstants, getPlanConstants } from './constants.ts';
 import { getOptionSyntax } from './header.ts';
+import { describeOwnership } from './ownership.ts';
 import { createViewBuilder } from './view.ts';
 
 interface Dependencies {
@@ -18,7 +20,7 @@ interface Dependencies {
   readonly changing: ChangingFunctions;
 }
 
-const parseLibrary = memoize(parseFunctions);
+const parseLibrary = memoize(parseHeadedFunctions);
 
 /** Joins libraries into one cache key, while each is still parsed only once. Bash cannot contain it. */
 const librarySeparator = '\0';
@@ -30,11 +32,19 @@ const resolverFor = memoize((librarySource) => {
     const own = new Set(parseFunctions(source).map(({ name }) => name));
     const references = findReferences(source);
     const reached = selectFunctions(
-      library.filter(({ name }) => !own.has(name)),
+      library.map(({ definition }) => definition).filter(({ name }) => !own.has(name)),
       references.words,
     );
+    const headed = library.filter(({ definition }) => reached.includes(definition));
+    const completeHeading = memoize((subject) => {
+      const functions = headed.flatMap((each) => (each.subject === subject ? each.definition : []));
+      return [subject, ...describeOwnership(functions)].join('\n');
+    });
+    const linked = headed.map(({ definition: { name, text }, subject, file }) => {
+      return { name, text, subject: completeHeading(subject), file };
+    });
     return {
-      functions: joinFunctions(reached.map(({ name, text }) => ({ name, text }))),
+      functions: joinFunctions(linked),
       variables: new Set([references, ...reached].flatMap(({ variables }) => [...variables])),
       changing: findChangingFunctions(reached),
     };
@@ -68,7 +78,7 @@ export function renderStandalone(
   const { planView } = createViewBuilder(plan);
   const preamble = render(templates.preamble, planView).trimEnd();
   const view = { ...planView, ...extra.view, preamble, constants: '', functions: '' };
-  const library = `${extra.library ?? ''}${librarySeparator}${templates.library[plan.cluster.orchestrator]}`;
+  const library = `${templates.library[plan.cluster.orchestrator]}${librarySeparator}${extra.library ?? ''}`;
   const { functions, variables } = resolveDependencies(library, template, view);
   const constants = {
     ...getPlanConstants(plan),

@@ -46,32 +46,16 @@ export function createScriptEmitter(
       IRREVERSIBLE: parts.irreversible,
       OPTION_SYNTAX: new Map([...commonOptions, ...getOptionSyntax(rendered)]),
     };
-    const draft = render(templates.script, {
+    const changes = collectChanges({ main: parts.main, library: changing, constants });
+    const text = render(templates.script, {
       ...view,
       ...parts,
-      changes: changesMarker,
+      changes: formatChangeList(changes),
       preamble,
       constants: declareConstants(constants, variables),
       functions,
       runtime,
     });
-    const changes = collectChanges({
-      main: parts.main,
-      library: changing,
-      constants,
-      linesBefore: {
-        main: countLinesBefore(parts.main, draft),
-        library: countLinesBefore(functions, draft),
-      },
-    });
-    const text = draft.replace(changesMarker, () => formatChangeList(changes));
     return { path: script.path, mode: 0o755, text };
   };
-}
-
-/** Stands in for the list of changes until their lines are known. Bash cannot contain it. */
-const changesMarker = '\0';
-
-function countLinesBefore(part: string, text: string): number {
-  return text.slice(0, text.indexOf(part)).split('\n').length - 1;
 }

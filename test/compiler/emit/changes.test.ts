@@ -33,7 +33,6 @@ function list(steps: string) {
       CLIENTS: ['c'],
       SERVICE_OF: new Map([...'abc'].map((host) => [host, `cp_${host}`])),
     },
-    linesBefore: { main: 10, library: 100 },
   });
 }
 
@@ -47,7 +46,7 @@ test.each([
   ['step title stop "$(get_host)"', 'scale <service>=0 query-<host>'],
   ['step title stop "@{CLIENTS[@]}"', 'scale <service>=0 query-<host>'],
 ])('%s lists %s', (steps, command) => {
-  expect(list(steps)[0]).toMatchObject({ command: bash(command), note: 'on a', line: 104 });
+  expect(list(steps)[0]).toMatchObject({ command: bash(command), note: 'on a', place: 'stop:4' });
 });
 
 test('a change that names an empty setting is left out', () => {
@@ -62,12 +61,29 @@ test('a step is named after the function that it passes on, and conditions apply
   const changes = list("# When: it runs\nstep title start_job stop 'a'\nstep title stop 'b'");
   expect(formatChangeList(changes).split('\n')).toEqual([
     '#   stop:  [if it runs]',
-    '#     109   scale cp_a=0 query-a  (on a)',
-    '#     112 ! kill <id>  [rarely, if it hangs]',
+    '#       scale cp_a=0 query-a  (on a)  @stop:4',
+    '#     ! kill <id>  [rarely, if it hangs]  @stop:7',
     '#   stop:',
-    '#     109   scale cp_b=0 query-b  (on a)',
-    '#     112 ! kill <id>  [rarely, if it hangs]',
+    '#       scale cp_b=0 query-b  (on a)  @stop:4',
+    '#     ! kill <id>  [rarely, if it hangs]  @stop:7',
   ]);
   const header = `#\n# Changes, by step\n${formatChangeList(changes)}\n\n`;
-  expect(readChangeList(header)).toEqual(changes.map((each) => ({ ...each, line: each.line + 5 })));
+  const lines = [13, 16, 13, 16];
+  expect(readChangeList(header + library)).toEqual(
+    changes.map((each, index) => ({ ...each, line: lines[index] })),
+  );
+});
+
+test('a list with line numbers, from an earlier release, is still read', () => {
+  const header =
+    '#\n# Changes, by step and line.\n#   stop:\n#     112 ! kill <id>  (now)  [if it hangs]\n\n';
+  expect(readChangeList(header)).toMatchObject([
+    {
+      command: 'kill <id>',
+      note: 'now',
+      isIrreversible: true,
+      line: 112,
+      conditions: [{ text: 'it hangs' }],
+    },
+  ]);
 });

@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest';
 import { parseFunctions, selectFunctions } from '../../../compiler/bash/functions.ts';
+import { splitScript } from '../../../compiler/emit/parts.ts';
 import { getOptionSyntax } from '../../../compiler/emit/scripts/header.ts';
+import { describeOwnership } from '../../../compiler/emit/scripts/ownership.ts';
 import { withDigest } from '../../../compiler/plan/digest.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
 import { planOf, scriptTexts, type World } from '../inventories.ts';
@@ -120,4 +122,40 @@ test('the backup schedule, retention and targets come from the inventory', () =>
   expect(timer).toContain("'*-*-* 23:00'");
   expect(timer).toContain("'Sun *-*-* 00:30'");
   expect(getScript(planOf(three), 'before/snapshot-on-s-2.sh')).not.toMatch(/rsync -|rclone copy/u);
+});
+
+test('a script has a heading for each subject and file that it reaches, and for no other', () => {
+  const text = getScript(planOf(three), '04-start-on-s-1.sh');
+  const numbers = text.match(/(?<=^# ==== )\d+/gmu)?.map(Number) ?? [];
+  expect(numbers).toEqual([...new Set(numbers)].sort((a, b) => a - b));
+  expect(text).toMatch(/^# ==== 1\. Base =+\n# Messages, .*\n(?:#.*\n)*# Sets: .*LAST_STATE/mu);
+  expect(text).toMatch(/^# ==== 11\. Promotion =+\n(?:#.*\n)*# State in plan-recovery.*holds/mu);
+  expect(text).toMatch(/^# == new-addresses\.sh\n# A host may have another IP address/mu);
+  expect(text).not.toMatch(/^# ==== \d+\. Backup/mu);
+});
+
+test('headings belong to no digest, whether the script was just emitted or is read again', () => {
+  const text = getScript(planOf(three), '02-restore-on-s-1.sh');
+  const edited = splitScript(text.replace('# Messages, ', '# Errors, '));
+  const emitted = splitScript(text);
+  expect(edited.main).toBe(emitted.main);
+  expect(edited.functions.map(({ text }) => text)).toEqual(
+    emitted.functions.map(({ text }) => text),
+  );
+  expect(splitScript(text.replace('# Messages, ', 'reboot # ')).main).toContain('reboot');
+});
+
+test('a subject sets the variables that outlive its functions', () => {
+  const functions = parseFunctions(`observe() {
+  local -A SEEN=()
+  SEEN[a]=1 FOUND+=(a)
+  IFS=, read -r FIRST _
+  TZ=UTC date
+  mapfile -t LINES <plan-recovery/log
+}`);
+  expect(describeOwnership(functions)).toEqual([
+    '#',
+    '# Sets: FIRST, FOUND, LINES',
+    '# State in plan-recovery/, on disk or in etcd: log',
+  ]);
 });

@@ -1,0 +1,65 @@
+// The comments that divide the functions of a script by subject, and each subject by source file.
+
+import { type BashFunction, parseFunctions } from '../bash/functions.ts';
+
+/** The headings above a function, each with its comment. They are empty in the scripts of earlier releases. */
+export interface Headings {
+  readonly subject: string;
+  readonly file: string;
+}
+
+const heading = /^# (?:==== \d+\. .* =+|== [\w/-]+\.(?:sh|jq|sql))\n(?:#.*\n)*(?=\n)/gmu;
+
+export function formatSubjectHeading(number: number, title: string, introduction: string): string {
+  const comment = introduction.replace(/^(?=.)/gmu, ' ').replace(/^/gmu, '#');
+  return `${`# ==== ${number}. ${title} `.padEnd(120, '=')}\n${comment}\n`;
+}
+
+/** A comment at the top of the file becomes part of the heading, unless it belongs to the first function. */
+export function addFileHeading(path: string, bash: string): string {
+  return `# == ${path}\n${/^(?:#.*\n)+\n/u.test(bash) ? '' : '\n'}${bash}`;
+}
+
+export function readSubjectHeading(text: string) {
+  const [, number = '0', title = ''] = /^# ==== (\d+)\. (.*) =+$/mu.exec(text) ?? [];
+  const lines = text.split('\n').slice(1);
+  const introduction = lines.map((line) => line.slice('# '.length)).join('\n');
+  return { number: Number(number), title, introduction };
+}
+
+export function readFileHeading(text: string): string {
+  return /^# == (.*)/u.exec(text)?.[1] ?? '';
+}
+
+export function parseHeadedFunctions(
+  source: string,
+): readonly (Headings & { readonly definition: BashFunction })[] {
+  const found = [...source.matchAll(heading)];
+  return parseFunctions(source).map((definition) => {
+    const findAbove = (marker: string) =>
+      found
+        .findLast(
+          ({ 0: text, index }) => index < definition.outline.start && text.startsWith(marker),
+        )?.[0]
+        .trimEnd() ?? '';
+    return { definition, subject: findAbove('# ==== '), file: findAbove('# == ') };
+  });
+}
+
+/** Puts each heading above the first of its functions. */
+export function joinUnderHeadings(
+  functions: readonly (Headings & { readonly text: string })[],
+): string {
+  return functions
+    .flatMap(({ subject, file, text }, index) => {
+      const previous = functions[index - 1];
+      if (subject !== previous?.subject) return [subject, file, text];
+      return file === previous.file ? [text] : [file, text];
+    })
+    .filter((part) => part !== '')
+    .join('\n\n');
+}
+
+export function removeHeadings(text: string): string {
+  return text.replace(heading, '');
+}

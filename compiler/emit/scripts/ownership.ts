@@ -1,0 +1,50 @@
+// Works out which variables a subject sets and which state it names, for its heading.
+
+import type { BashFunction } from '../../bash/functions.ts';
+import { flatten, type Outline } from '../../bash/syntax.ts';
+
+type Command = Extract<Outline, { kind: 'command' }>;
+
+/** The comment lines that follow the introduction of a subject with these functions. */
+export function describeOwnership(functions: readonly BashFunction[]): readonly string[] {
+  const code = functions.map(({ text }) => text.replace(/^\s*#.*$/gmu, '')).join('\n');
+  const find = (pattern: RegExp) => code.match(pattern) ?? [];
+  const lines = [
+    ...formatList('Sets:', functions.flatMap(listAssignedGlobals)),
+    ...formatList(
+      'State in $RUN_DIR:',
+      find(/(?<=\{RUN_DIR(?::\?)?\}\/|_marker ["']?)[a-z][\w.-]*\w/gu),
+    ),
+    ...formatList(
+      'State in plan-recovery/, on disk or in etcd:',
+      find(/(?<=plan-recovery\/)[a-z][\w.-]*\w/gu),
+    ),
+  ];
+  return lines.length === 0 ? [] : ['#', ...lines];
+}
+
+function listAssignedGlobals({ outline }: BashFunction): readonly string[] {
+  const commands = flatten([outline]).filter((node) => node.kind === 'command');
+  const isLocal = ({ words }: Command) => words[0]?.text === 'local';
+  const locals = new Set(commands.filter(isLocal).flatMap(listAssignedNames));
+  return commands
+    .flatMap(listAssignedNames)
+    .filter((name) => /^[A-Z][A-Z0-9_]*$/u.test(name) && !locals.has(name));
+}
+
+/** An assignment in front of a command lasts only for that command. */
+function listAssignedNames({ words, assignments }: Command): readonly string[] {
+  const [program, ...operands] = words.map(({ text }) => text);
+  const assigned = assignments.map(({ name }) => name);
+  if (program === undefined) return assigned;
+  if (/^(?:declare|export|local)$/u.test(program)) return [...assigned, ...operands];
+  if (program === 'printf') return operands[0] === '-v' ? operands.slice(1, 2) : [];
+  return /^(?:mapfile|read)$/u.test(program) ? operands : [];
+}
+
+function formatList(label: string, names: readonly string[]): readonly string[] {
+  if (names.length === 0) return [];
+  const text = `${label} ${[...new Set(names)].sort().join(', ')}`;
+  const lines = text.match(/\S.{0,114}(?= |$)/gu) ?? [];
+  return lines.map((line, index) => `# ${index === 0 ? '' : '  '}${line}`);
+}
