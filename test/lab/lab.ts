@@ -1,16 +1,14 @@
 // The `npm run lab` command: runs scenarios, prints the results and cleans up.
 
-import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { $ } from 'zx';
 import { buildTools } from '../tools/build.ts';
 import { dockerEngine, type Engine } from './engine/build.ts';
 import { type ControlPlane, controlPlane, realGeneration } from './image.ts';
+import { keepLogs, machinePath } from './logs.ts';
 import { createNetwork } from './machines.ts';
 import { measure } from './measure.ts';
-import { transcripts } from './operator.ts';
 import { meetRequirements } from './requirements.ts';
 import { type Computer, findLeaks, listResources, type Residue } from './residue.ts';
 import { scenarios } from './scenarios/all.ts';
@@ -47,8 +45,6 @@ function extraNames(): string {
     .map((one) => one.name)
     .join(', ');
 }
-
-const machinePath = 'PATH=/usr/local/bin:/usr/sbin:/usr/bin';
 
 async function main(): Promise<number> {
   const { values, positionals } = parseArgs({
@@ -228,30 +224,6 @@ async function runScenario(
     console.log(`\nFAILED ${scenario.name}: ${failure}\n${found.join('\n')}\n`);
     return { scenario, against, total: since(), outcome: null, failure };
   }
-}
-
-/**
- * Saves each machine's Docker and Control Plane logs next to the transcripts.
- *
- * @returns a short excerpt of each, for CI, where the files are not kept.
- */
-async function keepLogs(scenario: string, state: State): Promise<readonly string[]> {
-  const brief = `timeout 10 docker info --format 'Swarm {{.Swarm.LocalNodeState}} {{.Swarm.Error}}'
-    timeout 10 docker service ls --format '{{.Name}} {{.Replicas}}' | paste -sd ' '
-    docker ps --all --latest --format '{{.Names}}: {{.Status}}'
-    docker ps --all --latest --quiet | xargs -r docker logs --tail 2 | cut -c 1-300`;
-  const words = `docker node ls; docker service ls --quiet | xargs -r docker service ps --no-trunc
-    docker ps --all; for id in $(docker ps --all --quiet); do docker logs --tail 100 "$id"; done
-    tail --lines 3000 /var/log/dockerd.log`;
-  const found: string[] = [];
-  for (const { name, pid } of state.machines) {
-    const enter = ['nsenter', '--target', String(pid), '--all', 'env', '-i', machinePath];
-    const quiet = $({ quiet: true, nothrow: true });
-    found.push(`-- ${name}`, (await quiet`timeout 60 ${enter} sh -c ${brief} 2>&1`).stdout.trim());
-    const said = await quiet`timeout 60 ${enter} sh -c ${words} 2>&1`;
-    await writeFile(join(transcripts, scenario, `${name}.log`), said.stdout).catch(() => {});
-  }
-  return found;
 }
 
 function printLoginCommands(state: State): void {

@@ -57,10 +57,9 @@ export async function sweep(): Promise<void> {
 export async function openState(lane: string): Promise<State> {
   const directory = join(labDirectory, lane);
   await mkdir(directory, { recursive: true, mode: 0o700 });
-  const owner = { pid: process.pid, started: (await startOf(process.pid)) ?? '0' };
   const state = {
     directory,
-    owner,
+    owner: await describeThisProcess(),
     processes: [],
     everStarted: [],
     machines: [],
@@ -70,6 +69,24 @@ export async function openState(lane: string): Promise<State> {
   saveState(state);
   return state;
 }
+
+/** Takes over a lane whose machines an earlier run has kept. Returns null if they are gone. */
+export async function resumeState(lane: string): Promise<State | null> {
+  const left = await readState(join(labDirectory, lane));
+  const network = left?.processes[0];
+  if (left === null || network === undefined || !(await isAlive(network))) return null;
+  if (await isAlive(left.owner)) {
+    throw new Error(`another lab run (process ${left.owner.pid}) uses ${labDirectory}`);
+  }
+  const state = { ...left, owner: await describeThisProcess() };
+  saveState(state);
+  return state;
+}
+
+const describeThisProcess = async (): Promise<Recorded> => ({
+  pid: process.pid,
+  started: (await startOf(process.pid)) ?? '0',
+});
 
 /** The state an earlier run left in a directory, or null. */
 async function readState(directory: string): Promise<State | null> {

@@ -35,7 +35,8 @@ export async function createSpockCluster(stage: Stage): Promise<Cluster> {
   const { machine } = hostOf(cluster, 'host-1');
   const tag = `${registry}/${imageName}`;
   await copyIn(machine, image, '/var/tmp/postgres.tar');
-  await run(machine, ['docker', 'import', '-c', 'USER postgres', '/var/tmp/postgres.tar', tag]);
+  const settings = ['--change', 'USER postgres', '--change', 'ENV LANG=C.UTF-8'];
+  await run(machine, ['docker', 'import', ...settings, '/var/tmp/postgres.tar', tag]);
   await run(machine, ['rm', '/var/tmp/postgres.tar']);
   await run(machine, ['docker', 'push', tag]);
   await Promise.all(cluster.hosts.map(({ id }) => pullPostgres(cluster, id)));
@@ -84,6 +85,7 @@ async function startNameServer(network: Network): Promise<string> {
 /** Runs a program in the lab's network until the lab is cleaned up. */
 async function startServer(network: Network, argv: readonly string[]): Promise<void> {
   const { pid } = spawn('nsenter', ['--target', String(network.pid), '--net', ...argv], {
+    detached: true,
     stdio: 'ignore',
   });
   if (pid === undefined) throw new Error('cannot start nsenter');

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ask, type Cluster, hostOf, mustAnswer } from '../cluster.ts';
-import { outside, sharedFolder, until } from '../machines.ts';
+import { outside, type Ran, sharedFolder, until } from '../machines.ts';
 
 export type DatabaseNode = {
   readonly name: string;
@@ -28,20 +28,23 @@ export const withBackups = {
 
 export const clientEnvironment = { PGUSER: 'admin', PGPASSWORD: 'lab-only', PGDATABASE: 'app' };
 
-/** Creates the database with the replicated table `writes`. */
-export async function createDatabase(cluster: Cluster, database: Database): Promise<void> {
+/** The role that the ordinary application uses. It is no superuser. */
+export const applicationUser = 'clerk';
+
+export async function createEmptyDatabase(cluster: Cluster, database: Database): Promise<void> {
   const { id, nodes } = database;
   const { PGUSER: username, PGPASSWORD: password, PGDATABASE: name } = clientEnvironment;
   const spec = {
     database_name: name,
-    database_users: [{ username, password, db_owner: true, attributes: ['SUPERUSER', 'LOGIN'] }],
+    database_users: [
+      { username, password, db_owner: true, attributes: ['SUPERUSER', 'LOGIN'] },
+      { username: applicationUser, password, attributes: ['LOGIN'] },
+    ],
     postgresql_conf: { max_connections: 60, shared_buffers: '32MB' },
     nodes,
     ...database.spec,
   };
   await runTask(cluster, id, 'POST', '/v1/databases', { id, spec });
-  // Right after creation, DDL may not replicate yet.
-  for (const node of nodes) await createWritesTable(cluster, node);
 }
 
 export async function createWritesTable(cluster: Cluster, node: DatabaseNode): Promise<void> {
@@ -100,6 +103,39 @@ export function queryInstance(
   sql: string,
 ): Promise<string[]> {
   return runPsql(cluster, buildPsqlCommand(cluster, { ...node, host_ids: [hostId] }, 'any'), sql);
+}
+
+/** Runs a psql script once, and stops at its first error. With a host, it runs on that instance, primary or not. */
+export function attemptScript(
+  cluster: Cluster,
+  node: DatabaseNode,
+  script: string,
+  {
+    hostId,
+    user = clientEnvironment.PGUSER,
+  }: { readonly hostId?: string; readonly user?: string } = {},
+): Promise<Ran> {
+  const psql =
+    hostId === undefined
+      ? buildPsqlCommand(cluster, node)
+      : buildPsqlCommand(cluster, { ...node, host_ids: [hostId] }, 'any');
+  return outside(cluster.network, [...psql, '--set', 'ON_ERROR_STOP=1'], {
+    stdin: script,
+    env: { ...clientEnvironment, PGUSER: user },
+    timeout: 120,
+  });
+}
+
+/** Runs a psql script on the node's primary, waiting for one if necessary, and returns its output. */
+export async function runScript(
+  cluster: Cluster,
+  node: DatabaseNode,
+  script: string,
+): Promise<string> {
+  await query(cluster, node, 'SELECT 1');
+  const { status, stdout, stderr } = await attemptScript(cluster, node, script);
+  if (status !== 0) throw new Error(`SQL failed on ${node.name}: ${stderr}`);
+  return stdout;
 }
 
 /** The number of rows in `writes`, by host. */

@@ -1,4 +1,4 @@
-// One incident under continuous writes: runs the operator's commands, then counts lost rows and downtime.
+// One incident: keeps up the load, runs the operator's commands, and counts lost rows and downtime.
 
 import { appendFile, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -8,17 +8,23 @@ import { attempt, until } from '../machines.ts';
 import { type Bundle, dockerToRestart, transcripts } from '../operator.ts';
 import type { Stage } from '../stage.ts';
 import { countRowsPerInstance, type Database, query } from './databases.ts';
-import { type Commit, startWriter } from './writer.ts';
+import { type Commit, plainLoad, startWriter } from './writer.ts';
 
 export type Site = {
   readonly stage: Stage;
   readonly cluster: Cluster;
   readonly bundle: Bundle;
   readonly databases: readonly Database[];
+  /** The statement that a writer repeats on every node, or null if the databases are idle. */
+  readonly load: string | null;
+  /** Where the operator types. */
+  readonly directory: string;
 };
 
-type Command = {
+export type Command = {
   readonly host: string;
+  readonly command: string;
+  readonly status: number;
   readonly at: number;
   readonly seconds: number;
   readonly output: string;
@@ -26,16 +32,19 @@ type Command = {
 
 export type Incident = Awaited<ReturnType<typeof startIncident>>;
 
-/** Starts a writer on every node. */
+/** Starts a writer on every node, unless the site is idle. */
 export async function startIncident(site: Site, name: string) {
-  const { stage, cluster, databases } = site;
+  const { stage, cluster, databases, load, directory } = site;
   const transcript = join(transcripts, stage.name, `${name}.txt`);
   await mkdir(join(transcripts, stage.name), { recursive: true });
   await rm(transcript, { force: true });
   const nodes = databases.flatMap(({ id, nodes }) =>
     nodes.map((node) => ({ id, node, commits: [] as Commit[] })),
   );
-  const startWriters = () => nodes.map(({ node, commits }) => startWriter(cluster, node, commits));
+  const startWriters = () =>
+    load === null
+      ? []
+      : nodes.map(({ node, commits }) => startWriter(cluster, node, commits, load));
   const stopWriters = () => Promise.all(writers.map((writer) => writer.stop()));
   let writers = startWriters();
   const commands: Command[] = [];
@@ -44,28 +53,43 @@ export async function startIncident(site: Site, name: string) {
   await until(
     '20 commits on every node',
     180,
-    async () => nodes.every(({ commits }) => commits.length >= 20) || null,
-  );
+    async () => load === null || nodes.every(({ commits }) => commits.length >= 20) || null,
+  ).catch(async (error: unknown) => {
+    await stopWriters();
+    throw error;
+  });
 
-  /** Runs a command in the bundle's directory on a host, and returns its output. Restarts Docker if told to. */
-  async function type(host: string, command: string, expectedStatus = 0): Promise<string> {
+  /** Prints a line, and adds it to the transcript with any details. */
+  async function record(line: string, details = ''): Promise<void> {
+    stage.note(line);
+    await appendFile(transcript, `${line}\n${details}`);
+  }
+
+  /** Runs a command in the bundle's directory on a host. Restarts Docker if told to. */
+  async function attemptCommand(host: string, command: string): Promise<Command> {
     const at = Date.now();
-    const argv = ['bash', '-ec', `cd /root/recovery/host-1; exec 2>&1; ${command}`];
+    const argv = ['bash', '-ec', `cd ${directory}; exec 2>&1; ${command}`];
     const { status, stdout, seconds } = await attempt(hostOf(cluster, host).machine, argv, {
       timeout: 1800,
+      ownSession: true,
     });
-    commands.push({ host, at, seconds, output: stdout });
-    const summary = `${host}# ${command} (status ${status}, ${seconds.toFixed(0)} s)`;
-    stage.note(summary);
-    await appendFile(transcript, `${summary}\n${stdout}\n`);
+    const ran = { host, command, status, at, seconds, output: stdout };
+    commands.push(ran);
+    await record(describeCommand(ran), `${stdout}\n`);
     const stuck = dockerToRestart({ host, output: stdout });
     if (stuck !== undefined && !restarted.has(stuck)) {
       restarted.add(stuck);
       await restartDocker(cluster, hostOf(cluster, stuck));
-      return type(host, command, expectedStatus);
+      return attemptCommand(host, command);
     }
-    if (status !== expectedStatus) throw new Error(`${summary}\n${stdout}`);
-    return stdout;
+    return ran;
+  }
+
+  /** Runs a command that must end with a certain status, and returns its output. */
+  async function type(host: string, command: string, expectedStatus = 0): Promise<string> {
+    const ran = await attemptCommand(host, command);
+    if (ran.status !== expectedStatus) throw new Error(`${describeCommand(ran)}\n${ran.output}`);
+    return ran.output;
   }
 
   async function pauseWrites(): Promise<void> {
@@ -78,7 +102,7 @@ export async function startIncident(site: Site, name: string) {
     await stopWriters();
     await sleep(2000);
     await action();
-    writers = startWriters();
+    if (pausedAt === undefined) writers = startWriters();
   }
 
   /** The seconds from the first command until a database accepted a write, or null if it has not. */
@@ -92,9 +116,8 @@ export async function startIncident(site: Site, name: string) {
   /** Checks that a new row from every node reaches all the others, and reports on each node. */
   async function measure() {
     await pauseWrites();
-    const insert = 'INSERT INTO writes VALUES (gen_random_uuid()) RETURNING id';
     const probes = await Promise.all(
-      nodes.map(async ({ id, node }) => ({ id, rows: await query(cluster, node, insert) })),
+      nodes.map(async ({ id, node }) => ({ id, rows: await query(cluster, node, plainLoad) })),
     );
     await sleep(10_000);
     const results = [];
@@ -106,7 +129,7 @@ export async function startIncident(site: Site, name: string) {
       }
       const acknowledged = nodes.filter((peer) => peer.id === id).flatMap((peer) => peer.commits);
       const missing = acknowledged.filter((commit) => !stored.has(commit.id)).length;
-      const outages = describeOutages(commits, commands[0]?.at ?? 0, pausedAt ?? 0);
+      const outages = describeOutages(findGaps(commits, commands[0]?.at ?? 0, pausedAt ?? 0));
       const rows = await countRowsPerInstance(cluster, node);
       const instances = [...rows].map(([host, count]) => `${count} on ${host}`).join(', ');
       const text = `${name}: ${label} is missing ${missing} of ${acknowledged.length} acknowledged rows, and has ${instances}; unwritable ${outages}`;
@@ -117,17 +140,33 @@ export async function startIncident(site: Site, name: string) {
     return results;
   }
 
-  return { ...site, commands, type, pauseWrites, withoutWrites, secondsToCommit, measure };
+  return {
+    ...site,
+    nodes,
+    commands,
+    record,
+    attempt: attemptCommand,
+    type,
+    pauseWrites,
+    withoutWrites,
+    secondsToCommit,
+    measure,
+  };
 }
 
-/** Lists the gaps of more than 3 s between commits, with times relative to the first command. */
-function describeOutages(commits: readonly Commit[], firstCommand: number, end: number): string {
+const describeCommand = ({ host, command, status, seconds }: Command): string =>
+  `${host}# ${command} (status ${status}, ${seconds.toFixed(0)} s)`;
+
+/** The periods between commits, up to `end`, in seconds after the first command. */
+export function findGaps(commits: readonly Commit[], firstCommand: number, end: number) {
   const times = [...commits.map(({ at }) => at), end].map((at) => (at - firstCommand) / 1000);
-  const outages = times.flatMap((to, index) => {
-    const from = times[index - 1] ?? to;
-    return to - from > 3
-      ? [`${(to - from).toFixed(1)} s (${from.toFixed(1)} to ${to.toFixed(1)})`]
-      : [];
-  });
+  return times.map((to, index) => ({ from: times[index - 1] ?? to, to }));
+}
+
+/** Lists the gaps of more than 3 s. */
+export function describeOutages(gaps: ReturnType<typeof findGaps>): string {
+  const outages = gaps
+    .filter(({ from, to }) => to - from > 3)
+    .map(({ from, to }) => `${(to - from).toFixed(1)} s (${from.toFixed(1)} to ${to.toFixed(1)})`);
   return outages.join(', ') || '0 s';
 }

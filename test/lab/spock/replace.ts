@@ -4,12 +4,14 @@ import assert from 'node:assert/strict';
 import { copyFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { getAddressOptions, handOverToken, hostOf, moveHost } from '../cluster.ts';
-import { copyIn, rootOf, run, until } from '../machines.ts';
+import { hostOf, moveHost } from '../cluster.ts';
+import { copyIn, rootOf, run } from '../machines.ts';
 import { lose, replaceHost, returnHosts, twoOfThree } from '../stage.ts';
+import { followAdvice } from './advice.ts';
 import { pullPostgres } from './cluster.ts';
-import { type Database, query, runTask, withBackups } from './databases.ts';
+import { type Database, runTask, withBackups } from './databases.ts';
 import type { Incident } from './incident.ts';
+import { probeArchive } from './oracle.ts';
 import { type Situation, takeBackup } from './situations.ts';
 
 const db1: Database = {
@@ -40,16 +42,17 @@ async function oneHostIsDestroyed(incident: Incident): Promise<void> {
   const { cluster, type } = incident;
   await incident.pauseWrites();
   await destroy(incident, ['host-3']);
-  await followAdvice(incident, 'host-3', '', async () => {
-    const command = 'bash recover.sh --yes --writes-paused';
-    // pgBackRest cannot create its stanza in a read-only folder.
-    const obstruct = (script: string) =>
-      run(hostOf(cluster, 'host-1').machine, ['sh', '-c', script]);
-    await obstruct('chmod 555 /mnt/shared/databases/db1');
-    await type('host-1', `timeout --signal TERM 25 ${command}`, 124);
-    assert.match(await type('host-1', command, 1), /the update of db1 failed/u);
-    await obstruct('chmod 755 /mnt/shared/databases/db1');
+  await followAdvice(incident, 'host-3', '', {
+    stopsBefore: ({ host, command }) => host === 'host-1' && !command.includes('--gone'),
   });
+  const command = 'bash recover.sh --yes --writes-paused';
+  // pgBackRest cannot create its stanza in a read-only folder.
+  const obstruct = (script: string) => run(hostOf(cluster, 'host-1').machine, ['sh', '-c', script]);
+  await obstruct('chmod 555 /mnt/shared/databases/db1');
+  await type('host-1', `timeout --signal TERM 25 ${command}`, 124);
+  assert.match(await type('host-1', command, 1), /the update of db1 failed/u);
+  await obstruct('chmod 755 /mnt/shared/databases/db1');
+  await followAdvice(incident, 'host-1', '--writes-paused');
   await requireArchivedWal(incident);
 }
 
@@ -97,51 +100,6 @@ async function destroy(incident: Incident, hosts: readonly string[]): Promise<vo
   await noticed;
 }
 
-/** Runs recover.sh wherever it says, with the options that it asks for, until it has finished. Returns all output. */
-async function followAdvice(
-  incident: Incident,
-  firstHost: string,
-  firstOptions: string,
-  beforeAdding: () => Promise<void> = async () => undefined,
-): Promise<string> {
-  let [host, command] = [firstHost, `bash recover.sh ${firstOptions}`];
-  let transcript = '';
-  for (let count = 0; count < 12; count++) {
-    if (command.includes('--writes-paused')) await incident.pauseWrites().then(beforeAdding);
-    if (host !== 'host-1' && !command.includes('--swarm-token-file')) {
-      await handOverToken(incident.cluster, 'host-1', host, 'manager');
-      command += ' --swarm-token-file /root/swarm-token';
-    }
-    const address = getAddressOptions(hostOf(incident.cluster, host)).join(' ');
-    const output = await incident.type(
-      host,
-      `${command} ${address} --yes || echo "exit status $?"`,
-    );
-    transcript += output;
-    if (output.includes('The recovery is finished')) return transcript;
-    const next = /Log in to (\S+) .* and run: (.*)\n$/u.exec(output);
-    const option = /Fix: .* add (--.*?)(?:, and |$)/mu.exec(output)?.[1];
-    if (next !== null) [, host = '', command = ''] = next;
-    else if (output.includes('run this script again to keep waiting')) continue;
-    else command += ` ${option ?? assert.fail(`no advice to follow in:\n${output}`)}`;
-  }
-  return assert.fail(`the advice leads in a circle:\n${transcript}`);
-}
-
 async function requireArchivedWal({ cluster }: Incident): Promise<void> {
-  for (const node of db1.nodes) {
-    const [, segment] = await query(
-      cluster,
-      node,
-      "SELECT pg_create_restore_point('lab')::text UNION ALL SELECT pg_walfile_name(pg_switch_wal())",
-    );
-    await until(`${node.name} to archive ${segment}`, 60, async () => {
-      const [last = ''] = await query(
-        cluster,
-        node,
-        'SELECT last_archived_wal FROM pg_stat_archiver',
-      );
-      return last >= (segment ?? '') || sleep(1000, null);
-    });
-  }
+  for (const node of db1.nodes) assert.deepEqual(await probeArchive(cluster, node), []);
 }

@@ -5,11 +5,11 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { handOverToken, hostOf } from '../cluster.ts';
 import { copyIn, rootOf, run } from '../machines.ts';
-import { scriptOf } from '../operator.ts';
 import { lose, replaceHost, returnHosts, twoOfThree } from '../stage.ts';
 import { pullPostgres } from './cluster.ts';
-import { createDatabase, type Database, query, runTask } from './databases.ts';
+import { type Database, query, runTask } from './databases.ts';
 import type { Incident } from './incident.ts';
+import { createDatabase } from './ordinary.ts';
 
 export type Situation = {
   readonly name: string;
@@ -199,21 +199,17 @@ export async function bringBack(
   }
 }
 
-/** Returns the path of a new backup on host-1. */
-export async function takeBackup({ cluster, bundle }: Incident): Promise<string> {
-  const { machine, dataDirectory } = hostOf(cluster, 'host-1');
-  await run(machine, [
-    'bash',
-    `/root/recovery/host-1/${scriptOf(bundle, 'snapshot', 'host-1').path}`,
-    '--apply',
-  ]);
-  const { stdout } = await run(machine, [
-    'sed',
-    '-n',
-    's/^file //p',
-    `${dataDirectory}/plan-recovery/backup`,
-  ]);
-  return stdout.trim();
+/** Returns the path of a new backup on a host. */
+export async function takeBackup(
+  { cluster, record }: Incident,
+  hostId = 'host-1',
+): Promise<string> {
+  const { machine, dataDirectory } = hostOf(cluster, hostId);
+  const script = `/root/recovery/${hostId}/before/snapshot-on-${hostId}.sh`;
+  const { stdout, stderr, seconds } = await run(machine, ['bash', script, '--apply']);
+  await record(`${hostId} has taken a backup (${seconds.toFixed(0)} s)`, `${stdout}${stderr}\n`);
+  const status = `${dataDirectory}/plan-recovery/backup`;
+  return (await run(machine, ['sed', '-n', 's/^file //p', status])).stdout.trim();
 }
 
 async function reAdd({ cluster, type, pauseWrites }: Incident, options: string): Promise<string> {

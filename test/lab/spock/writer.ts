@@ -1,4 +1,4 @@
-// An application that inserts a row into one node twice a second and remembers every commit.
+// An application that commits a transaction on one node twice a second, and remembers each.
 
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
@@ -10,8 +10,16 @@ export type Commit = { readonly id: string; readonly at: number };
 
 export type Writer = { readonly stop: () => Promise<void> };
 
-/** Appends to `commits` until it is stopped. */
-export function startWriter(cluster: Cluster, node: DatabaseNode, commits: Commit[]): Writer {
+/** The load of a database that has no table but `writes`. */
+export const plainLoad = 'INSERT INTO writes VALUES (gen_random_uuid()) RETURNING id';
+
+/** Appends to `commits` until it is stopped. `load` is a statement that returns the id of a new row of `writes`. */
+export function startWriter(
+  cluster: Cluster,
+  node: DatabaseNode,
+  commits: Commit[],
+  load = plainLoad,
+): Writer {
   const argv = [
     '--target',
     String(cluster.network.pid),
@@ -27,7 +35,7 @@ export function startWriter(cluster: Cluster, node: DatabaseNode, commits: Commi
       disconnect = () => psql.kill();
       // psql exits without reading its input when it cannot connect.
       psql.stdin.on('error', () => {});
-      psql.stdin.end('INSERT INTO writes VALUES (gen_random_uuid()) RETURNING id \\watch 0.5\n');
+      psql.stdin.end(`${load} \\watch 0.5\n`);
       for await (const id of createInterface(psql.stdout)) {
         if (id !== '') commits.push({ id, at: Date.now() });
       }

@@ -1,0 +1,110 @@
+// An operator who types only what recover.sh has printed.
+
+import { getAddressOptions, handOverToken, hostOf, tokenFile } from '../cluster.ts';
+import { findTable } from '../database-table.ts';
+import { returnHosts } from '../stage.ts';
+import { runScript } from './databases.ts';
+import type { Command, Incident } from './incident.ts';
+
+type Step = { readonly host: string; readonly command: string };
+
+export type Habits = {
+  /** Promotes a held node as soon as that is offered, instead of waiting for its primary's host. */
+  readonly isImpatient?: boolean;
+  /** Is shown each output with a verdict on the databases, before the operator acts on it. */
+  readonly onVerdict?: (output: string) => Promise<void>;
+  /** Stops the operator before a step. */
+  readonly stopsBefore?: (step: Step) => boolean;
+};
+
+const maxSteps = 20;
+const maxRepeats = 2;
+
+/** The options that the operator adds when an error or the final table suggests them. */
+const acceptedOption =
+  /--(?:accept-divergence|restore-database|release|promote) [a-z][\w,-]*\w|--writes-paused/gu;
+
+/** Runs recover.sh wherever it says, and brings back the hosts that it asks for, until it has finished. Returns all output. */
+export async function followAdvice(
+  incident: Incident,
+  host: string,
+  options: string,
+  habits: Habits = {},
+): Promise<string> {
+  let step: Step = { host, command: `bash recover.sh ${options}`.trim() };
+  let [transcript, repeats] = ['', 0];
+  for (let count = 0; count < maxSteps; count++) {
+    if (habits.stopsBefore?.(step) === true) return transcript;
+    const ran = await takeStep(incident, step);
+    transcript += ran.output;
+    const isFinished = ran.output.includes('The recovery is finished');
+    const table = findTable(ran.output);
+    const statements = table.flatMap((line) => [...line.matchAll(/run on (\S+): (.*;)$/gu)]);
+    if (table.length > 0 && (isFinished || ran.status === 75 || statements.length > 0)) {
+      await habits.onVerdict?.(ran.output);
+    }
+    for (const [, node = '', sql = ''] of statements)
+      await runStatement(incident, table, node, sql);
+    if (isFinished && statements.length === 0) return transcript;
+
+    const next = await readAdvice(incident, step, ran, habits);
+    repeats = next === null ? repeats + 1 : 0;
+    const isWorthRepeating = ran.status === 75 || statements.length > 0;
+    const isWaiting = ran.output.includes('run this script again to keep waiting');
+    if (next === null && !isWaiting && (!isWorthRepeating || repeats > maxRepeats)) {
+      throw new Error(`no advice that helps in:\n${ran.output.split('\n').slice(-25).join('\n')}`);
+    }
+    step = next ?? step;
+  }
+  throw new Error(`the advice has not led to an end in ${maxSteps} commands`);
+}
+
+async function takeStep(incident: Incident, { host, command }: Step): Promise<Command> {
+  const { stage, cluster } = incident;
+  const target = hostOf(cluster, host);
+  if (target.machine.power.pid === null) await returnHosts(stage, cluster, [host]);
+  if (command.includes('--writes-paused')) await incident.pauseWrites();
+  return incident.attempt(host, [command, ...getAddressOptions(target), '--yes'].join(' '));
+}
+
+/** Returns null if the output suggests nothing but the same command. */
+async function readAdvice(
+  { cluster, commands }: Incident,
+  step: Step,
+  { output }: Command,
+  { isImpatient = false }: Habits,
+): Promise<Step | null> {
+  const promotion = /--promote [a-z][\w-]*/u.exec(output)?.[0];
+  if (isImpatient && promotion && !commands.some(({ command }) => command.includes(promotion))) {
+    return { ...step, command: `bash recover.sh ${promotion}` };
+  }
+  const [, host, command] = /Log in to (\S+) .* and run: (.*)\n$/u.exec(output) ?? [];
+  if (host !== undefined && command !== undefined) return { host, command };
+
+  const absent = /ERROR: (\S+) has not rejoined/u.exec(output)?.[1];
+  if (absent !== undefined) return { host: absent, command: 'bash recover.sh' };
+
+  const manager = /Fix: on (\S+), run: docker swarm join-token/u.exec(output)?.[1];
+  if (manager !== undefined && !step.command.includes(tokenFile)) {
+    await handOverToken(cluster, manager, step.host, 'manager');
+    return { ...step, command: `${step.command} --swarm-token-file ${tokenFile}` };
+  }
+  const remedies = [...(output.match(/Fix: .*/gu) ?? []), ...findTable(output)].join('\n');
+  const option = remedies.match(acceptedOption)?.find((one) => !step.command.includes(one));
+  return option === undefined ? null : { ...step, command: `${step.command} ${option}` };
+}
+
+/** Runs a statement of the final table as a superuser, in the database in whose rows it stands. */
+async function runStatement(
+  { cluster, databases, record }: Incident,
+  table: readonly string[],
+  nodeName: string,
+  sql: string,
+): Promise<void> {
+  const above = table.slice(0, table.findIndex((line) => line.endsWith(`${nodeName}: ${sql}`)) + 1);
+  const id = above.findLast((line) => /^\S/u.test(line))?.split(' ')[0];
+  const node = databases.find((one) => one.id === id)?.nodes.find(({ name }) => name === nodeName);
+  if (node === undefined) throw new Error(`the table names no node ${nodeName} of ${id}`);
+  await record(`${id}/${nodeName}=# ${sql}`);
+  await runScript(cluster, node, sql);
+}

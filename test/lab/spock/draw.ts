@@ -1,0 +1,64 @@
+// Turns names on the command line, or a seed, into a series of incidents.
+
+import { createHash } from 'node:crypto';
+import { type ShapeName, shapes } from './shapes.ts';
+
+export type Draw = {
+  /** `finish` loses nothing: it continues the last recovery of a kept cluster. */
+  readonly shape: ShapeName | 'finish';
+  readonly isIdle: boolean;
+  /** Whether the backup script runs before the loss. */
+  readonly hasBackup: boolean;
+  /** The hosts in the order in which they are considered as the survivor. */
+  readonly survivors: readonly string[];
+};
+
+const shapeNames = Object.keys(shapes) as readonly ShapeName[];
+const hosts = ['host-1', 'host-2', 'host-3'];
+
+/** The same key gives the same order. */
+function shuffle<T>(items: readonly T[], key: string): readonly [T, ...T[]] {
+  const rank = (index: number): string =>
+    createHash('sha256').update(`${key} ${index}`).digest('hex');
+  const ranked = items.map((item, index) => ({ item, rank: rank(index) }));
+  return ranked.sort((a, b) => a.rank.localeCompare(b.rank)).map(({ item }) => item) as [T, ...T[]];
+}
+
+/** Parses `SHAPE[:idle][:no-backup][:HOST]`. Without a host, `key` chooses the survivor. */
+export function parseDraw(text: string, key: string): Draw {
+  const [name, ...words] = text.split(':');
+  const shape = [...shapeNames, 'finish' as const].find((one) => one === name);
+  if (
+    shape === undefined ||
+    words.some((word) => !['idle', 'no-backup', ...hosts].includes(word))
+  ) {
+    throw new Error(`no incident ${text}`);
+  }
+  const named = words.filter((word) => hosts.includes(word));
+  const usual = shape === 'destroyed' ? ['host-2'] : shuffle(hosts, key);
+  return {
+    shape,
+    isIdle: words.includes('idle'),
+    hasBackup: !words.includes('no-backup'),
+    survivors: named.length > 0 ? named : usual,
+  };
+}
+
+/** Every shape under load, then every shape idle. */
+export const everyShape: readonly string[] = [
+  ...shapeNames,
+  ...shapeNames.map((name) => `${name}:idle`),
+];
+
+export function drawAtRandom(key: string): Draw {
+  return {
+    shape: shuffle(shapeNames, `${key} shape`)[0],
+    isIdle: shuffle([true, false], `${key} load`)[0],
+    hasBackup: shuffle([true, true, true, false], `${key} backup`)[0],
+    survivors: shuffle(hosts, key),
+  };
+}
+
+/** The name that {@link parseDraw} accepts for the same incident. */
+export const nameDraw = ({ shape, isIdle, hasBackup }: Draw, survivor?: string): string =>
+  [shape, isIdle && 'idle', !hasBackup && 'no-backup', survivor].filter(Boolean).join(':');

@@ -1,0 +1,236 @@
+// Takes a cluster through one incident of a series, and leaves it ready for the next.
+
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import {
+  type Cluster,
+  hostOf,
+  mustAnswer,
+  readSwarmField,
+  stackFile,
+  stackFileOf,
+} from '../cluster.ts';
+import { findTable } from '../database-table.ts';
+import { rootOf } from '../machines.ts';
+import { type Bundle, carry, compileHealthyBundle, readRecoveryLog } from '../operator.ts';
+import type { Stage } from '../stage.ts';
+import { followAdvice } from './advice.ts';
+import type { Draw } from './draw.ts';
+import { describeOutages, findGaps, type Incident, startIncident } from './incident.ts';
+import type { Veteran } from './kept.ts';
+import { examineDatabase } from './oracle.ts';
+import { addEarlierWal, makeNodesEqual, ordinaryLoad } from './ordinary.ts';
+import { database, type Loss, listReplicas, type Replica, shapes } from './shapes.ts';
+import { takeBackup } from './situations.ts';
+import { measureTaskTime } from './task-time.ts';
+import { compareVerdicts, type Verdict } from './verdict.ts';
+
+/** What is known of a recovery. It fills as the recovery goes, so that a failure hides nothing. */
+export type Result = {
+  survivor?: string;
+  /** One for each time that the scripts judged the database. */
+  readonly verdicts: Verdict[];
+  scriptSeconds?: number;
+  taskSeconds?: number;
+  /** The longest time between two commits, by surviving node. */
+  gaps?: ReadonlyMap<string, number>;
+  /** The commits that a new node accepted before it was opened, by node. */
+  earlyWrites?: ReadonlyMap<string, number>;
+  /** Why the recovery did not finish. */
+  failure?: string;
+};
+
+const directory = '/root/recovery';
+
+export async function playRecovery(
+  stage: Stage,
+  veteran: Veteran,
+  draw: Draw,
+  result: Result,
+): Promise<void> {
+  const { cluster, recoveryHosts } = veteran;
+  const shape = draw.shape === 'finish' ? undefined : shapes[draw.shape];
+  const replicas = shape === undefined ? [] : await listReplicas(cluster);
+  const survivor = chooseSurvivor(draw, replicas, recoveryHosts.at(-1));
+  result.survivor = survivor;
+  if (shape !== undefined) {
+    await updateStackFiles(cluster);
+    await addEarlierWal(cluster, database);
+  }
+  const bundle = await deliverBundle(cluster);
+  const load = draw.isIdle || shape === undefined ? null : ordinaryLoad;
+  const site = { stage, cluster, bundle, databases: [database], load, directory };
+  const incident = await startIncident(site, 'transcript');
+  try {
+    const roles = replicas.map(({ node, host }) => `${node.name} on ${host}`);
+    await incident.record(`recovering on ${survivor}; replicas: ${roles.join(', ')}`);
+    if (shape !== undefined && draw.hasBackup && draw.shape !== 'site')
+      await takeBackup(incident, survivor);
+    recoveryHosts.push(survivor);
+    const loss = (await shape?.strike(incident, survivor)) ?? { options: '', destroyed: [] };
+    const isImpatient = shape?.promotesReplica === true;
+    await recover(incident, { ...loss, survivor, replicas, isImpatient }, result);
+    await repair(incident, survivor, result);
+  } finally {
+    await incident.pauseWrites();
+  }
+}
+
+function chooseSurvivor(
+  { shape, survivors }: Draw,
+  replicas: readonly Replica[],
+  last?: string,
+): string {
+  const isSuitable = (host: string): boolean => {
+    if (shape === 'finish') return host === last;
+    // The host that led the last recovery is among those that the second incident takes.
+    if (shape === 'second') return host !== last || survivors.length === 1;
+    return (
+      shapes[shape].promotesReplica !== true || replicas.some((replica) => replica.host === host)
+    );
+  };
+  const survivor = survivors.find(isSuitable);
+  if (survivor === undefined)
+    throw new Error(`${survivors.join(', ')} cannot be the survivor of ${shape}`);
+  return survivor;
+}
+
+/** As the owner would: hosts that have rejoined the Swarm have new node ids. */
+async function updateStackFiles(cluster: Cluster): Promise<void> {
+  const nodeIds = new Map<string, string>();
+  for (const host of cluster.hosts) nodeIds.set(host.id, await readSwarmField(host, 'NodeID'));
+  const text = `version: "3.8"\n${stackFileOf({ ...cluster, nodeIds })}`;
+  for (const { machine } of cluster.hosts) await writeFile(join(rootOf(machine), stackFile), text);
+}
+
+async function deliverBundle(cluster: Cluster): Promise<Bundle> {
+  const everything = { recursive: true, force: true };
+  await rm(join(cluster.network.state.directory, 'bundles'), everything);
+  const bundle = await compileHealthyBundle(cluster, { stackFile });
+  for (const host of cluster.hosts) {
+    await rm(join(rootOf(host.machine), directory), everything);
+    await carry(bundle, host, directory);
+  }
+  return bundle;
+}
+
+type Aftermath = Loss & {
+  readonly survivor: string;
+  /** As they were before the loss. */
+  readonly replicas: readonly Replica[];
+  readonly isImpatient: boolean;
+};
+
+async function recover(incident: Incident, aftermath: Aftermath, result: Result): Promise<void> {
+  const { cluster, commands, record } = incident;
+  const { survivor, options, isImpatient } = aftermath;
+  const readLog = (): Promise<string> => readRecoveryLog(hostOf(cluster, survivor));
+  const earlierLog = await readLog();
+  const onVerdict = async (output: string): Promise<void> => {
+    // The oracle stops the load, so the gaps end with its first visit.
+    result.gaps ??= await measureGaps(incident, survivor, aftermath.destroyed);
+    if (output.includes('The recovery is finished')) await incident.pauseWrites();
+    await incident.withoutWrites(async () => {
+      const findings = await examineDatabase(
+        cluster,
+        database,
+        listSafeCommits(incident, aftermath),
+      );
+      const verdict = compareVerdicts(database.id, output, findings);
+      result.verdicts.push(verdict);
+      for (const line of verdict.lines) await record(line);
+    });
+  };
+  try {
+    await followAdvice(incident, survivor, options, { isImpatient, onVerdict });
+  } finally {
+    result.scriptSeconds = commands.reduce((sum, { seconds }) => sum + seconds, 0);
+    result.taskSeconds = measureTaskTime((await readLog()).slice(earlierLog.length));
+  }
+  await incident.pauseWrites();
+  if (result.verdicts.length === 0)
+    throw new Error('the recovery finished without a table of databases');
+  result.earlyWrites = await countEarlyWrites(incident, aftermath);
+}
+
+/** Replication is asynchronous, so a primary whose disk is destroyed may take its last commits with it. */
+function listSafeCommits(
+  { nodes, commands }: Incident,
+  { destroyed, replicas }: Aftermath,
+): readonly string[] {
+  const recoveryBegan = commands[0]?.at ?? 0;
+  return nodes.flatMap(({ node, commits }) => {
+    const isReplica = (id: string) => replicas.some((one) => one.node === node && one.host === id);
+    const isPrimaryDestroyed = node.host_ids.some((id) => !isReplica(id) && destroyed.includes(id));
+    return commits
+      .filter(({ at }) => !isPrimaryDestroyed || at > recoveryBegan)
+      .map(({ id }) => id);
+  });
+}
+
+/** Gaps count from the operator's first command: what came before is not the scripts' doing. */
+async function measureGaps(
+  { nodes, commands, load, record }: Incident,
+  survivor: string,
+  destroyed: readonly string[],
+): Promise<ReadonlyMap<string, number>> {
+  const longest = new Map<string, number>();
+  if (load === null || destroyed.includes(survivor)) return longest;
+  for (const { node, commits } of nodes.filter((one) => one.node.host_ids.includes(survivor))) {
+    const gaps = findGaps(commits, commands[0]?.at ?? 0, Date.now())
+      .filter(({ to }) => to > 0)
+      .map(({ from, to }) => ({ from: Math.max(from, 0), to }));
+    longest.set(node.name, Math.max(...gaps.map(({ from, to }) => to - from)));
+    await record(`${node.name} was unwritable for ${describeOutages(gaps)}`);
+  }
+  return longest;
+}
+
+type Task = { readonly type: string; readonly created_at: string; readonly completed_at?: string };
+
+/** A copied node is opened by the database's last update, and a restored one when its creation has ended. */
+async function countEarlyWrites(
+  { cluster, nodes, commands, load }: Incident,
+  { survivor, destroyed, restored }: Aftermath,
+): Promise<ReadonlyMap<string, number>> {
+  const newNodes = nodes.filter(({ node }) => node.host_ids.every((id) => destroyed.includes(id)));
+  if (load === null || newNodes.length === 0) return new Map();
+  const path = `/v1/databases/${database.id}/tasks?sort_order=desc`;
+  const answer = await mustAnswer(cluster, hostOf(cluster, survivor), 'GET', path, [200]);
+  const { tasks } = answer as { readonly tasks: readonly Task[] };
+  const findLatest = (type: string): Task | undefined => tasks.find((task) => task.type === type);
+  return new Map(
+    newNodes.map(({ node, commits }) => {
+      const opened =
+        node.name === restored
+          ? findLatest('create')?.completed_at
+          : findLatest('update')?.created_at;
+      if (opened === undefined) throw new Error(`no task has added ${node.name}`);
+      const early = commits.filter(
+        ({ at }) => at > (commands[0]?.at ?? 0) && at < Date.parse(opened),
+      );
+      return [node.name, early.length];
+    }),
+  );
+}
+
+/** The lab makes the nodes equal, the operator deletes the notes as the table says, and the verdict must then be `ok`. */
+async function repair(incident: Incident, survivor: string, { verdicts }: Result): Promise<void> {
+  const { cluster, commands, record, type } = incident;
+  const last = verdicts.at(-1);
+  if (last?.status === 'ok' && last.agrees) return;
+  await record('The lab makes the nodes equal, in place of a repair with ACE.');
+  await makeNodesEqual(cluster, database);
+  const table = findTable(commands.at(-1)?.output ?? '').join('\n');
+  for (const [, path] of table.matchAll(/delete (\/[\w./-]*\w)/gu))
+    await type(survivor, `rm -r ${path}`);
+  const { output } = await incident.attempt(survivor, 'bash recover.sh --yes');
+  const verdict = compareVerdicts(
+    database.id,
+    output,
+    await examineDatabase(cluster, database, []),
+  );
+  verdicts.push(verdict);
+  for (const line of verdict.lines) await record(line);
+  if (verdict.findings.length > 0) throw new Error('the lab could not repair the database');
+}

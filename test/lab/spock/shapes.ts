@@ -1,0 +1,187 @@
+// The ways in which hosts are lost. Each starts on a healthy cluster, whichever instances are its primaries by then.
+
+import { copyFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Cluster, hostOf } from '../cluster.ts';
+import { copyIn, rootOf, run, until } from '../machines.ts';
+import { lose, replaceHost } from '../stage.ts';
+import { pullPostgres } from './cluster.ts';
+import {
+  attemptScript,
+  type Database,
+  type DatabaseNode,
+  query,
+  queryInstance,
+  runScript,
+  runTask,
+  withBackups,
+} from './databases.ts';
+import type { Incident } from './incident.ts';
+import { probeArchive } from './oracle.ts';
+import { ordinaryLoad } from './ordinary.ts';
+import { takeBackup } from './situations.ts';
+
+/** The instance ids sort as their hosts do, so n1 starts with its replica first, and n2 with its primary. */
+const n1 = { name: 'n1', port: 5432, host_ids: ['host-3', 'host-2'] };
+const n2 = { name: 'n2', port: 5433, host_ids: ['host-1', 'host-3'] };
+const n3 = { name: 'n3', port: 5434, host_ids: ['host-2'] };
+export const database: Database = { id: 'db1', nodes: [n1, n2, n3], spec: withBackups };
+
+/** What a shape has done to the cluster. */
+export type Loss = {
+  /** The options of the operator's first command. */
+  readonly options: string;
+  /** The hosts whose disks are gone. */
+  readonly destroyed: readonly string[];
+  /** The node that will come from the repository, instead of being copied from another. */
+  readonly restored?: string;
+};
+
+type Shape = {
+  /** The survivor must have a replica, which the operator promotes without waiting for the other hosts. */
+  readonly promotesReplica?: boolean;
+  readonly strike: (incident: Incident, survivor: string) => Promise<Loss>;
+};
+
+export const shapes: Readonly<Record<ShapeName, Shape>> = {
+  return: { strike: cutPower },
+  destroyed: { strike: destroyOthers },
+  lagging: { strike: loseWithLaggingReplica, promotesReplica: true },
+  young: { strike: loseWithYoungReplica, promotesReplica: true },
+  site: { strike: destroySite },
+  second: { strike: cutPower },
+};
+
+export type ShapeName = 'return' | 'destroyed' | 'lagging' | 'young' | 'site' | 'second';
+
+/** By then, Swarm has noticed the loss, and nodes that have a replica are read-only. */
+const secondsToLogIn = 45;
+
+const othersOf = ({ hosts }: Cluster, survivor: string): readonly string[] =>
+  hosts.map(({ id }) => id).filter((id) => id !== survivor);
+
+async function cutPower({ stage, cluster }: Incident, survivor: string): Promise<Loss> {
+  const lost = othersOf(cluster, survivor);
+  await lose(stage, cluster, lost);
+  await sleep(secondsToLogIn * 1000);
+  return { options: `--fenced ${lost.join()}`, destroyed: [] };
+}
+
+async function destroyOthers(incident: Incident, survivor: string): Promise<Loss> {
+  const destroyed = othersOf(incident.cluster, survivor);
+  await destroy(incident, destroyed);
+  return { options: `--fenced ${destroyed.join()} --gone ${destroyed.join()}`, destroyed };
+}
+
+/** The replica stops receiving, while the other nodes get 100 more commits of its primary. */
+async function loseWithLaggingReplica(incident: Incident, survivor: string): Promise<Loss> {
+  const { cluster, record } = incident;
+  const node = await findReplicaOn(cluster, survivor);
+  const [pid] = await queryInstance(
+    cluster,
+    node,
+    survivor,
+    'SELECT pid FROM pg_stat_wal_receiver',
+  );
+  const signal = (name: string) => runInInstance(cluster, node, survivor, `kill -${name} ${pid}`);
+  await signal('STOP');
+  // Until the primary gives up on it, WAL still arrives in the socket's buffer.
+  await until(`${node.name} to drop its replica`, 60, async () => {
+    const sql =
+      'SELECT 1 FROM pg_stat_replication JOIN pg_stat_activity USING (pid) WHERE datname IS NULL';
+    return (await query(cluster, node, sql)).length === 0 || sleep(2000, null);
+  });
+  await runScript(cluster, node, `${ordinaryLoad};\n`.repeat(100));
+  await sleep(3000);
+  await record(`the replica of ${node.name} on ${survivor} lacks at least 100 commits`);
+  const [loss] = await Promise.all([
+    cutPower(incident, survivor),
+    sleep(5000).then(() => signal('CONT')),
+  ]);
+  return loss;
+}
+
+/** Patroni copies the replica anew, and its primary is lost as soon as it streams. */
+async function loseWithYoungReplica(incident: Incident, survivor: string): Promise<Loss> {
+  const { cluster, record } = incident;
+  const node = await findReplicaOn(cluster, survivor);
+  const sql =
+    "SELECT pg_postmaster_start_time() FROM pg_stat_wal_receiver WHERE status = 'streaming'";
+  const [before] = await queryInstance(cluster, node, survivor, sql);
+  const request = `curl --fail --silent --show-error --data '{"force": true}' localhost:8888/reinitialize`;
+  await runInInstance(cluster, node, survivor, request);
+  await until(`the new replica of ${node.name}`, 300, async () => {
+    const started = (await attemptScript(cluster, node, sql, { hostId: survivor })).stdout.trim();
+    return (started !== '' && started !== before) || sleep(1000, null);
+  });
+  const loss = await cutPower(incident, survivor);
+  const countSlots = "SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'";
+  const [slots] = await queryInstance(cluster, node, survivor, countSlots);
+  await record(`the new replica of ${node.name} on ${survivor} has ${slots} of its 2 Spock slots`);
+  return loss;
+}
+
+/** Only an archive and the pgBackRest repository remain. The rows since the full backup are in archived WAL. */
+async function destroySite(incident: Incident, recoveryHost: string): Promise<Loss> {
+  const { cluster } = incident;
+  const { machine } = hostOf(cluster, recoveryHost);
+  const path = `/v1/databases/${database.id}/nodes/${n1.name}/backups`;
+  await runTask(cluster, database.id, 'POST', path, { type: 'full' });
+  const copy = join(cluster.network.state.directory, 'backup.tar');
+  await copyFile(join(rootOf(machine), await takeBackup(incident, recoveryHost)), copy);
+  const [failure] = await probeArchive(cluster, n1);
+  if (failure !== undefined) throw new Error(failure);
+
+  const others = othersOf(cluster, recoveryHost).join();
+  const destroyed = cluster.hosts.map(({ id }) => id);
+  await destroy(incident, destroyed);
+  await copyIn(machine, copy, '/root/backup.tar');
+  const options = `--from /root/backup.tar --fenced ${others} --gone ${others}`;
+  return { options, destroyed, restored: n1.name };
+}
+
+/** Puts empty machines in the place of these hosts. */
+async function destroy(
+  { stage, cluster, bundle }: Incident,
+  hosts: readonly string[],
+): Promise<void> {
+  await lose(stage, cluster, hosts);
+  const loggedIn = sleep(hosts.length < cluster.hosts.length ? secondsToLogIn * 1000 : 0);
+  for (const host of hosts) {
+    await replaceHost(stage, cluster, host, bundle);
+    await pullPostgres(cluster, host);
+  }
+  await loggedIn;
+}
+
+export type Replica = { readonly node: DatabaseNode; readonly host: string };
+
+export async function listReplicas(cluster: Cluster): Promise<readonly Replica[]> {
+  const replicas: Replica[] = [];
+  for (const node of database.nodes) {
+    for (const host of node.host_ids) {
+      const [answer] = await queryInstance(cluster, node, host, 'SELECT pg_is_in_recovery()');
+      if (answer === 't') replicas.push({ node, host });
+    }
+  }
+  return replicas;
+}
+
+async function findReplicaOn(cluster: Cluster, hostId: string): Promise<DatabaseNode> {
+  const replica = (await listReplicas(cluster)).find(({ host }) => host === hostId);
+  if (replica === undefined) throw new Error(`${hostId} has no replica`);
+  return replica.node;
+}
+
+async function runInInstance(
+  cluster: Cluster,
+  node: DatabaseNode,
+  hostId: string,
+  command: string,
+): Promise<void> {
+  const { machine } = hostOf(cluster, hostId);
+  const filter = `name=${database.id}-${node.name}-`;
+  const { stdout } = await run(machine, ['docker', 'ps', '--quiet', '--filter', filter]);
+  await run(machine, ['docker', 'exec', stdout.trim(), 'sh', '-c', command]);
+}
