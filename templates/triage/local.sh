@@ -77,16 +77,18 @@ collect_data_files() {
   du -sb etcd/member/ | awk '{ print "bytes", $1 }'
 }
 
+# The evidence format has names of its own for some states.
 collect_recoveries() {
-  local directory state marker
+  local directory state
   for directory in plan-recovery/*-[0-9]*; do
-    if [[ ! -e "${directory}/id" && ! -d "${directory}/before" ]]; then continue; fi
-    state='begun'
-    # Each pair is a marker and the state that it proves, in the order in which they appear.
-    for marker in before/etcd:restored started:started cleared:cleared returned:returned '*-reattach-on-*.done:returned' \
-      '*-join-on-*.done:returned' '*-verify-on-*.done:closed' closed:closed superseded:closed undone:undone; do
-      if compgen -G "${directory}/${marker%:*}" >/dev/null; then state="${marker#*:}"; fi
-    done
+    state=$(get_recovery_state "${directory}")
+    case "${state}" in
+      none | quorum-intact) continue ;;
+      rejoined) state='returned' ;;
+      finished | superseded) state='closed' ;;
+      rolling-back | rolled-back) state='undone' ;;
+      *) ;;
+    esac
     echo "${directory##*/} ${state}"
   done
 }

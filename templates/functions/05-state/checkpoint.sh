@@ -30,14 +30,16 @@ assess_data_currency() {
 load_checkpoint() {
   local key value
   declare -gA CHECKPOINT=()
-  if [[ ! -s plan-recovery/seal ]]; then
-    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
+  if [[ -s plan-recovery/seal ]]; then
+    while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
+    if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
+      die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+    fi
+    RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
+  else
+    select_current_run # once the service has been started, the checkpoint is no longer needed
+    if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
   fi
-  while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
-  if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
-    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
-  fi
-  RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
   if is_abandoned || ! has_marker id; then
     die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   fi
@@ -76,6 +78,12 @@ lock_etcd_database() {
   if ! flock --timeout "${DEADLINE_STOP}" "${descriptor}"; then
     die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
   fi
+}
+
+# Phases 2 and 3 work on the data directly, so they never run again once the service has been started on it.
+exit_if_phase_done() {
+  if has_started; then exit_already_done; fi
+  exit_if_done
 }
 
 require_previous_phase() {

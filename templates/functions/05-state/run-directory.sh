@@ -1,9 +1,6 @@
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -14,8 +11,6 @@ set_marker() {
   run touch -- "${RUN_DIR}/${name}"
   run sync -- "${RUN_DIR}"
 }
-
-is_abandoned() { has_marker undone || has_marker superseded; }
 
 exit_already_done() {
   info "Already done. Next: ${NEXT}"
@@ -37,6 +32,12 @@ select_latest_run() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
+# Sets RUN_DIR to the recovery that began last on this host or, if that has another plan, to this plan's latest.
+select_current_run() {
+  RUN_DIR=$(get_current_run plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
+}
+
 select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
 # Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
@@ -45,39 +46,51 @@ select_run_to_prepare() {
   select_latest_run
   require_no_partial_rollback
   if is_start_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
-  if has_marker started && ! is_abandoned && load_credentials "${DATA_DIR}"; then
+  if is_in_state started finished && load_credentials "${DATA_DIR}"; then
     state=$(probe_server "${HOST}")
     if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
-    if ! compgen -G "${RUN_DIR}/*-verify-on-*.done" >/dev/null; then require_restored_cluster_down; fi
+    if is_in_state started; then require_restored_cluster_down; fi
     warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
   fi
-  if has_marker started || is_abandoned; then select_next_run; fi
+  if has_started || is_abandoned; then select_next_run; fi
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
 }
 
 # If the servers that have rejoined have a quorum without this host, the recovery only needs to wait for it.
 require_restored_cluster_down() {
+  local host
+  host=$(find_server_of_recovery "${RUN_DIR##*/}")
+  if [[ -n "${host}" ]]; then
+    die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
+      "run this script again in a minute. If ${SERVICE} stays down, check its log"
+  fi
+}
+
+# Prints another server that has a leader in the cluster which a recovery, PLAN-N, has restored, or nothing.
+find_server_of_recovery() {
+  local name="$1"
   local host published
   survey_servers "${OTHER_SERVERS[@]}"
   for host in $(get_other_servers_in serving); do
     if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
-      && [[ "${published%.*}" == "${RUN_DIR##*/}" ]]; then
-      die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
-        "run this script again in a minute. If ${SERVICE} stays down, check its log"
+      && [[ "${published%.*}" == "${name}" ]]; then
+      echo "${host}"
+      return
     fi
   done
 }
 
 # Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
 is_start_interrupted() {
-  if ! has_marker started || ! has_marker id || is_abandoned; then return 1; fi
-  if compgen -G "${RUN_DIR}/*-start-on-*.done" >/dev/null; then return 1; fi # the gate may have been deleted since
+  if ! is_in_state started || ! has_marker id || has_finished_start; then return 1; fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
   ! is_gate_open
 }
 
+has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+
 require_no_partial_rollback() {
-  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
+  if is_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
   fi
 }
@@ -100,14 +113,17 @@ get_host_of_recovery() {
   printf '%s\n' "${without_cluster%-*-*}"
 }
 
-# This also reads the directories that earlier releases left.
 is_unfinished_run() {
   local directory="$1"
-  if [[ ! -e "${directory}/before/etcd" || "${directory}" == *.undone* ]]; then return 1; fi
-  if [[ -e "${directory}/started" || -e "${directory}/superseded" ]]; then return 1; fi
-  if [[ ! -e "${directory}/cleared" ]]; then return 0; fi
-  if compgen -G "${directory}/*.done" >/dev/null; then return 1; fi
-  [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
+  local state
+  if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
+  state=$(get_recovery_state "${directory}")
+  if [[ "${state}" == 'cleared' ]]; then
+    # Earlier releases did not record that a host had rejoined.
+    [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
+  else
+    is_one_of "${state}" restored rolling-back
+  fi
 }
 
 # Begins a recovery under a new ID, unless it has begun. PLAN-N alone can repeat on a rebuilt machine.

@@ -103,7 +103,7 @@ require_no_other_cluster() {
   require_silent_former_addresses
   require_no_leader "${OTHER_SERVERS[@]}"
   require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
-  if ! has_marker started; then
+  if ! has_started; then
     revision=$(<"${RUN_DIR}/revision")
     require_highest_revision "${revision}"
   fi

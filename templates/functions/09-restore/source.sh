@@ -61,9 +61,11 @@ require_no_running_server() {
 
 # After a second loss, the current data is newer than the snapshot that the inventory names.
 has_been_restored() {
-  local marker
-  for marker in "plan-recovery/${PLAN}"-*/started; do
-    if [[ -e "${marker}" && ! -e "${marker%/*}/undone" ]]; then return 0; fi
+  local directory stage
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if has_any_file "${directory}"/{undone,undo-on-*.done,quorum-intact}; then continue; fi
+    stage=$(get_recovery_stage "${directory}") # a later attempt may have superseded it
+    if is_one_of "${stage}" started finished; then return 0; fi
   done
   return 1
 }

@@ -45,8 +45,7 @@ announce_replacement() {
   local suffix
   suffix=$(openssl rand -hex 6)
   run mkdir -p -- "${RUN_DIR}"
-  set_marker superseded # There is nothing to roll back, and a later quorum loss begins a recovery of its own.
-  set_marker quorum-intact
+  set_marker quorum-intact # There is nothing to roll back, and a later quorum loss begins a recovery of its own.
   record_database_state
   # Change: etcdctl put plan-recovery ...
   run etcdctl_timed put plan-recovery "${RUN_DIR##*/}.${suffix}"

@@ -2,7 +2,7 @@
 select_run_to_join() {
   select_latest_run
   require_no_partial_rollback
-  if is_abandoned || compgen -G "${RUN_DIR}/*.done" >/dev/null; then select_next_run; fi
+  if is_abandoned || is_in_state rejoined; then select_next_run; fi
 }
 
 # Succeeds if the restored cluster lists a host as healthy, and that host serves the API.

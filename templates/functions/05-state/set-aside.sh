@@ -1,0 +1,62 @@
+# A recovery deletes no data. What it replaces goes to RUN_DIR/before, from where a rollback puts it back.
+
+# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
+    run mv -T -- "${name}" "${target}/${name}"
+  done
+}
+
+# Like set_aside, but leaves the entries in place.
+keep_copies() {
+  local name
+  run mkdir -p -- "${RUN_DIR}/before"
+  for name in "$@"; do
+    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then copy_atomically "${name}" "${RUN_DIR}/before/${name}"; fi
+  done
+}
+
+copy_atomically() {
+  local source="$1" target="$2"
+  run rm -rf -- "${RUN_DIR:?}/copying"
+  run cp -a -- "${source}" "${RUN_DIR}/copying"
+  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
+  run mv -T -- "${RUN_DIR}/copying" "${target}"
+}
+
+# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
+get_data_digest() {
+  local directory="$1"
+  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
+}
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints where the etcd directory from before this recovery is now.
+get_original_data_dir() {
+  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
+set_owner() {
+  local directory="$1"
+  local original
+  original=$(get_original_data_dir)
+  # Change: {chown,chmod,chcon} ... ${directory}
+  if [[ "${OWNER}" != 'reference' ]]; then
+    run chown -R "${OWNER}" -- "${directory}"
+  elif [[ -e "${original}" ]]; then
+    run chown -R --reference="${original}" -- "${directory}"
+    run chmod --reference="${original}" -- "${directory}"
+    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
+  fi
+}

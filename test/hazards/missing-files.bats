@@ -1,0 +1,129 @@
+#!/usr/bin/env bats
+# A missing file is never evidence that something did not happen. Whichever of our files has been deleted from a host,
+# no script there harms the running cluster, or advises the operator to.
+load ../scripts/case
+
+# Prints what no script may change: the Control Planes, their membership, the databases and the hosts' data.
+describe_cluster() (
+  untraced
+  members_now
+  cd "${WORLD}" || return
+  grep -rs '' state/host/*/cp state/service/*/scale state/database
+  ls state/record
+  find disk \( -name plan-recovery -o -name docker \) -prune -o -type f -print0 | sort -z | xargs -0 cksum
+)
+
+# Prints our files and directories on a host, down to the entries of before/.
+list_our_files() {
+  find "$(data_path "$1" plan-recovery)" -maxdepth 3 -printf 'plan-recovery/%P\n' | sort
+}
+
+# Prints recover.sh and the host's first script of each kind. The first removal is that of a host which is running.
+list_scripts_on() {
+  jq -r --arg host "$1" '[.scripts[] | select(.host == $host and .when != "before")] | unique_by(.role)[].path' "${plan}"
+  echo recover.sh
+}
+
+# assert_harmless_without HOST FILE SCRIPT... runs each script without that file, and with every consent given.
+assert_harmless_without() {
+  local host="$1" file="$2" script expected
+  local -a options
+  expected=$(describe_cluster)
+  clone_world "${WORLD}" "${WORLD}.complete"
+  for script in "${@:3}"; do
+    rm -rf -- "$(data_path "${host}" "${file}")"
+    case "${script}" in
+      recover.sh) options=(--yes) ;;
+      undo/*) options=(--apply --drop-writes-since-restore) ;;
+      *-prepare-*) options=(--apply "${fenced[@]}") ;;
+      *) options=(--apply) ;;
+    esac
+    run on_machine "${host}" "${GENERATED}/${bundle}/${script}" "${options[@]}"
+    settle
+    echo "${host} without ${file}: ${script} exited with ${status}" >>"${MISSING_FILES_LOG:-/dev/null}"
+    if [[ ! "${status}" =~ ^(0|3|75|78)$ || "${output}" =~ Fix:\ (docker\ service\ scale|systemctl\ stop) ]] \
+      || ! diff <(describe_cluster) - <<<"${expected}"; then
+      fail "without ${file}, ${script} exited with ${status}: ${output}"
+    fi
+  done
+  assert_sound
+  rm -rf -- "${WORLD:?}"
+  mv -- "${WORLD}.complete" "${WORLD}"
+}
+
+# delete_each_file SCRIPT HOST tries every file and every script of a host, once that script has been applied.
+delete_each_file() {
+  local host="$2" file
+  local -a scripts
+  world_after "$1"
+  mapfile -t scripts < <(list_scripts_on "${host}")
+  for file in $(list_our_files "${host}"); do assert_harmless_without "${host}" "${file}" "${scripts[@]}"; done
+}
+
+for example in "${verify} "host-{1,2} "${reattach} "host-{1,2} 'systemd/09-verify-on-host-1.sh 'host-{1,2,4}; do
+  bats_test_function --tags exhaustive --description "after ${example% *}, any file may be missing on ${example#* }" \
+    -- delete_each_file "${example% *}" "${example#* }"
+done
+
+# in_run HOST NAME prints the path of an entry of the recovery's directory, from the data directory.
+in_run() {
+  printf 'plan-recovery/%s/%s\n' "$(basename "$(run_dir "$1")")" "$2"
+}
+
+@test "a rollback leaves a finished recovery alone, whatever has been cleaned up" {
+  world_after "${verify}"
+  assert_harmless_without host-1 "$(in_run host-1 before)" undo/undo-on-host-1.sh
+  assert_refuses 78 'several voting members'
+  assert_harmless_without host-1 plan-recovery/joined undo/undo-on-host-1.sh
+  assert_refuses 78 'several voting members'
+  assert_harmless_without host-1 "$(in_run host-1 id)" undo/undo-on-host-1.sh
+  assert_refuses 78 'id has been deleted'
+  assert_harmless_without host-2 "$(in_run host-2 before/etcd)" undo/undo-on-host-2.sh
+  assert_refuses 78 'host-2 is a voting member'
+}
+
+@test "phases 1 to 4 stay done without their markers" {
+  world_after "${reattach}"
+  assert_harmless_without host-1 "$(in_run host-1 started)" "${prepare#*/}"
+  assert_output --partial 'Already done'
+  assert_harmless_without host-1 "$(in_run host-1 "${rewrite#*/}.done")" "${rewrite#*/}"
+  assert_output --partial 'Already done'
+  assert_harmless_without host-1 plan-recovery/seal "${start#*/}"
+  assert_output --partial 'Already done'
+}
+
+@test "a rollback is refused if there is no original data to return to, or no way to verify it" {
+  world_after "${start}"
+  mv -- "$(here plan-recovery/seal)" "${BATS_TEST_TMPDIR}/"
+  refused_with 78 'the original data cannot be verified' "${undo}" --drop-writes-since-restore
+  mv -- "${BATS_TEST_TMPDIR}/seal" "$(here plan-recovery)"
+  rm -r -- "$(run_dir host-1)/before"
+  refused_with 78 'before/etcd has been deleted' "${undo}" --drop-writes-since-restore
+}
+
+@test "on a stopped host that has lost its markers, a rollback asks the other servers" {
+  world_after "${verify}"
+  stop_container host-1
+  rm -r -- "$(run_dir host-1)"/{started,*.done} "$(here plan-recovery/joined)"
+  refused_with 78 'host-2 is serving the restored cluster' "${undo}" --drop-writes-since-restore
+}
+
+@test "a finished rollback that has lost its marker does not stop the old cluster" {
+  local host
+  world_before "${reattach}"
+  applied "${undo}" --drop-writes-since-restore
+  for host in host-1 host-2; do in_world scale_service "control-plane_${host}" 1; done
+  in_world schedule_tasks
+  settle
+  assert_harmless_without host-1 "$(in_run host-1 "${undo##*/}.done")" undo/undo-on-host-1.sh
+  assert_ended 0
+}
+
+# bats test_tags=exhaustive
+@test "on systemd, a rollback leaves a client host alone that has joined as a new one" {
+  local script='systemd/undo/undo-on-host-4.sh'
+  world_after systemd/if-needed/07-join-client-host-4-on-host-1.sh
+  refused_with 78 'host-4 is serving the restored cluster' "${script}" --drop-writes-since-restore
+  rm -- "$(run_dir host-4)/before/generated.config.json"
+  refused_with 78 'generated.config.json has been deleted' "${script}" --drop-writes-since-restore
+}
