@@ -1,0 +1,101 @@
+#!/usr/bin/env bats
+# What recover.sh decides, given what it has observed. `decide` runs without a world, and cannot run any program.
+bats_require_minimum_version 1.5.0
+bats_load_library bats-support
+bats_load_library bats-assert
+
+# assert_decisions BUNDLE reads rows of HOST | LAST SCRIPT DEALT WITH | OBSERVATIONS | ACTION SCRIPT LEFT.
+# Unless a row says otherwise, the cluster answers and has every host, and this machine has its credentials.
+assert_decisions() {
+  local program
+  program=$(sed '1,/^fi$/d; $d' "${GENERATED}/$1/recover.sh") # without the preamble and the call of main
+  declare -f print_decision check_rows >"${BATS_TEST_TMPDIR}/decide.sh"
+  printf '%s\ncheck_rows\n' "${program}" >>"${BATS_TEST_TMPDIR}/decide.sh"
+  run bash "${BATS_TEST_TMPDIR}/decide.sh"
+  assert_output ''
+  assert_success
+}
+
+check_rows() {
+  local host last observations expected actual
+  while IFS='|' read -r host last observations expected; do
+    actual=$(print_decision "${host// /}" "${last// /}" "${observations}" 2>&1)
+    if [[ "${actual}" != "${expected# }" ]]; then echo "${host}|${last}|${observations}|${expected}, but got: ${actual}"; fi
+  done
+}
+
+# shellcheck disable=SC2034,SC2123  # the variables are those of recover.sh
+print_decision() {
+  local last="$2" observations="$3" script
+  PATH='/nonexistent' HOST="$1" REGISTERED_HOSTS="${HOSTS[*]}" JOINED_HOSTS='' RETIRED_HOSTS='' UNRESTORED=''
+  HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES=''
+  if [[ -n "${last}" ]]; then
+    until [[ "${SCRIPTS[POSITION]%% *}" == *"${last}"* ]]; do POSITION=$((POSITION + 1)); done
+    POSITION=$((POSITION + 1))
+  fi
+  eval "${observations}"
+  decide
+  script="${ROW%% *}"
+  script="${script##*/}"
+  echo "${ACTION}${script:+ ${script%.sh}}${LEFT[*]:+: ${LEFT[*]}}"
+}
+
+# bats test_tags=quick
+@test "decisions in the usual recovery" {
+  assert_decisions three-servers-two-lost <<'ROWS'
+host-1 |          | REGISTERED_HOSTS=                       | run 01-prepare-on-host-1
+host-1 | prepare  | REGISTERED_HOSTS= LAST_APPLIED=x        | run 02-restore-on-host-1
+host-1 |          | FINISHED_PHASES=prepare,restore,rewrite | skip 01-prepare-on-host-1
+host-1 | rewrite  | FINISHED_PHASES=prepare,restore,rewrite | run 04-start-on-host-1
+host-1 | start    | LAST_APPLIED=x                          | hand-over 05-reattach-on-host-2
+host-2 |          | REGISTERED_HOSTS=                       | run 05-reattach-on-host-2
+host-2 | reattach | LAST_APPLIED=x                          | hand-over 06-reattach-on-host-3
+host-3 |          |                                         | run 06-reattach-on-host-3
+host-3 | 06       | LAST_APPLIED=x                          | hand-over 07-verify-on-host-1
+host-1 | start    |                                         | run 07-verify-on-host-1
+host-1 | verify   |                                         | finished
+host-1 | verify   | REGISTERED_HOSTS=                       | inconclusive
+host-1 | verify   | UNRESTORED='?'                          | inconclusive
+ROWS
+}
+
+# bats test_tags=quick
+@test "decisions about lost hosts" {
+  assert_decisions three-servers-two-lost <<'ROWS'
+host-3 |         | HAS_CREDENTIALS=no                                     | hand-over 02-remove-host-3-on-host-1
+host-1 | start   | OPTIONS[--gone]=host-3                                 | run 02-remove-host-3-on-host-1
+host-1 | start   | OPTIONS[--gone]=host-3 LAST_APPLIED=x                  | hand-over 05-reattach-on-host-2
+host-1 |         | OPTIONS[--gone]=host-3 OPTIONS[--quorum-intact]=yes    | run 02-remove-host-3-on-host-1
+host-1 | 02-remo | OPTIONS[--reattach]=host-3                             | hand-over 06-reattach-on-host-3
+host-3 |         | REGISTERED_HOSTS=host-1,host-2 HAS_CREDENTIALS=no      | run 04-join-on-host-3
+host-3 | 04-join | REGISTERED_HOSTS=host-1,host-3 LACKS_INSTANCES=maybe   | hand-over 03-join-on-host-2: host-2 has not been replaced
+host-3 | 04-join | LACKS_INSTANCES=maybe                                  | hand-over re-add-host-1-on-host-1
+host-1 | verify  | REGISTERED_HOSTS=host-1,host-2                         | hand-over 04-join-on-host-3: host-3 has not been replaced
+host-1 | verify  | REGISTERED_HOSTS=host-1,host-2 RETIRED_HOSTS=host-3    | finished
+ROWS
+}
+
+# bats test_tags=quick
+@test "decisions about databases" {
+  assert_decisions three-servers-two-lost <<'ROWS'
+host-1 | start  | LACKS_INSTANCES=maybe   | run re-add-host-1-on-host-1
+host-1 | re-add | POSTPONED=x             | run 07-verify-on-host-1
+host-1 | verify | POSTPONED=x             | postponed
+host-1 | verify | OPTIONS[--database]=app | other-databases
+host-1 | verify | UNRESTORED=app          | unrestored: database app has not been restored
+ROWS
+}
+
+# bats test_tags=quick
+@test "decisions about planned joins and client hosts" {
+  assert_decisions guide-rejoin <<'ROWS'
+host-1 | 04-start | LAST_APPLIED=x                                                     | run 05-remove-host-2-on-host-1
+host-1 | 06-remov | LAST_APPLIED=x JOINED_HOSTS=host-2                                 | hand-over 08-join-on-host-3
+host-1 | 06-remov | LAST_APPLIED=x JOINED_HOSTS=host-2,host-3                          | run 09-start-clients-on-host-1
+host-1 | 06-remov | LAST_APPLIED=x REGISTERED_HOSTS=host-1,host-3,host-4 RETIRED_HOSTS=host-2 | hand-over 08-join-on-host-3
+host-4 |          |                                                                    | run enter-swarm-on-host-4
+host-4 |          | HAS_CREDENTIALS=no                                                 | hand-over 01-remove-host-4-on-host-1
+host-4 |          | HAS_CREDENTIALS=no REGISTERED_HOSTS=host-1,host-2,host-3           | run 02-clear-on-host-4
+host-1 | 06-remov | OPTIONS[--join]=host-4                                             | run 03-join-client-host-4-on-host-1
+ROWS
+}
