@@ -122,6 +122,7 @@ type_in_terminal() {
   run sh "${copy}/recover.sh" --help
   assert_ended 0
   assert_line --partial 'apply without asking'
+  assert_output --regexp 'Situations:.*--from FILE.*Restoring quorum:.*--fenced.*Replacing hosts.*--swarm-token-file.*Databases.*--promote'
 }
 
 @test "recover.sh refuses a damaged bundle, a missing script and a missing tool" {

@@ -11,6 +11,17 @@ import { createViewBuilder } from './view.ts';
 /** Options that recover.sh sets by itself, or describes in its own header. */
 const ownOptions = /^# +--(all|no-verification|quorum-intact|retire|reattach) /u;
 
+type OptionGroup = 'quorum' | 'hosts' | 'databases';
+
+/** The options of any other script are about hosts. */
+const optionGroups: Partial<Record<Script['role'], OptionGroup>> = {
+  prepare: 'quorum',
+  remove: 'databases',
+  're-add': 'databases',
+  verify: 'databases',
+  promote: 'databases',
+};
+
 export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
   const { viewOf } = createViewBuilder(plan);
   const scripts = listRecoveryScripts(plan).map((script) => ({
@@ -18,13 +29,11 @@ export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
     text: render(templates.scripts[script.role], viewOf(script)),
   }));
   // recover.sh runs the promote script whenever a node is held, so it has no place in the order.
-  const optionLines = [...scripts.map(({ text }) => text), templates.scripts.promote]
-    .flatMap(getOptionLines)
-    .filter((line) => !ownOptions.test(line));
+  const promote = { role: 'promote', text: templates.scripts.promote } as const;
   const view = {
     name: plan.name,
     hasOnePlan: hasOnePlan(plan),
-    optionLines: [...new Map(optionLines.map((line) => [line.split(/ +/u)[1], line])).values()],
+    options: groupOptions([...scripts, promote]),
     scripts: scripts.map(({ path, role, host, subject, when, text }) =>
       [path, role, host, subject, when, ...getOptionSyntax(text).keys()].join(' '),
     ),
@@ -34,11 +43,25 @@ export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
 
 /** The recover.sh at the top of a pre-incident bundle, which picks a recovery host. Any of its plans will do. */
 export function emitTopLevelRecover(plan: Plan, templates: Templates): EmittedFile {
-  const optionLines = getOptionLines(emitRecover(plan, templates).text).filter(
-    (line) => !line.includes('--recovery-host'),
-  );
-  const view = { optionLines, hasOnePlan: hasOnePlan(plan) };
+  const { text } = emitRecover(plan, templates);
+  const usage = text.slice(text.indexOf('# Situations:'), text.indexOf('\n\n'));
+  const view = { usage, hasOnePlan: hasOnePlan(plan) };
   return toFile(renderStandalone(plan, templates, templates.recoverAny, { view }));
+}
+
+/** Sorts the options of the scripts under the headings of the help, by the first script that takes each. */
+function groupOptions(scripts: readonly { role: Script['role']; text: string }[]) {
+  const groups: Record<OptionGroup, string[]> = { quorum: [], hosts: [], databases: [] };
+  const seen = new Set<string | undefined>();
+  for (const { role, text } of scripts) {
+    for (const line of getOptionLines(text)) {
+      const flag = line.split(/ +/u)[1];
+      if (!seen.has(flag) && !ownOptions.test(line))
+        groups[optionGroups[role] ?? 'hosts'].push(line);
+      seen.add(flag);
+    }
+  }
+  return groups;
 }
 
 function hasOnePlan({ recovery }: Plan): boolean {
