@@ -173,6 +173,18 @@ check_holds() {
   fi
 }
 
+# Until a recovery is finished, servers may be missing or depend on their gates.
+check_recovery() {
+  local directory state='none' unfinished=0
+  directory=$(get_current_run plan-recovery)
+  if [[ -n "${directory}" ]]; then state=$(get_recovery_state "${directory}"); fi
+  if is_one_of "${state}" begun restored started cleared rolling-back; then
+    unfinished=1
+    add_result "${WARNING}" "recovery ${directory##*/} is unfinished (${state}): run bash recover.sh --status on ${HOST}"
+  fi
+  add_metric recovery_unfinished "${unfinished}" 'Whether a recovery or its rollback is unfinished on this host.'
+}
+
 check_rehearsal() {
   local timestamp result
   timestamp=$(get_status_field rehearsal time)

@@ -180,6 +180,16 @@ END
   assert_status_line 0 'off_host_copy_age=72'
 }
 
+@test "a recovery is a warning until it is finished" {
+  local directory="${data}/plan-recovery/acme-host-1-0123456789ab-1"
+  mkdir "${directory}"
+  touch "${directory}"/{id,started}
+  assert_status_line 1 'recovery acme-host-1-0123456789ab-1 is unfinished \(started\)'
+  assert_metric recovery_unfinished 1
+  touch "${directory}/07-verify-on-host-1.sh.done"
+  assert_metric recovery_unfinished 0
+}
+
 @test "a promotion hold is critical until it is released" {
   assert_metric promotion_holds 0
   mkdir "${data}/plan-recovery/holds"
