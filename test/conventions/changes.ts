@@ -64,7 +64,7 @@ const harmless = [
 /** Changes that cannot go through `run`. */
 const unlogged = [
   /^start_log: /u,
-  /^start_temporary_etcd: (etcd |> \S+etcd\.log$)/u, // runs in the background, and logs its own command
+  /^start_temporary_etcd: (etcd |> \$\{log_file\}$)/u, // runs in the background, and logs its own command
   /^(run_api_task|create_swarm_object): \w+_request /u, // they log their requests, and need the response
   /^take_first_backup: bash /u, // that script logs for itself
   /^record_database_state: > \S+\.new$/u, // a draft, which `run` renames

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # A missing file is never evidence that something did not happen. Whichever of our files has been deleted from a host,
-# no script there harms the running cluster, or advises the operator to.
+# no script there harms the running cluster, or advises the operator to. MISSING_FILES_LOG names a file
+# that gets the exit status of each run.
 load ../scripts/case
 
 # Prints what no script may change: the Control Planes, their membership, the databases and the hosts' data.

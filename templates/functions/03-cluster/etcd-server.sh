@@ -1,10 +1,10 @@
 # Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
 # loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
 start_temporary_etcd() {
-  local directory="$1" listen_url="$2" client_url="$3"
+  local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
   local -a arguments=(
-    --data-dir "${directory}" --name "${HOST}" "${@:4}"
+    --data-dir "${directory}" --name "${HOST}" "${@:5}"
     --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
     --listen-peer-urls 'https://127.0.0.1:32380'
     --trusted-ca-file "${certificates}/ca.crt"
@@ -16,11 +16,11 @@ start_temporary_etcd() {
   )
   megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
   debug "run: etcd ${arguments[*]}"
-  etcd "${arguments[@]}" >"${RUN_DIR}/etcd.log" 2>&1 &
+  etcd "${arguments[@]}" >"${log_file}" 2>&1 &
   ETCD_PID="$!"
   EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
   export ETCDCTL_ENDPOINTS="${client_url}"
-  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${RUN_DIR}/etcd.log" \
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
     'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
@@ -53,8 +53,9 @@ is_login_denied() {
 
 # Prints the first fatal error in the log of the temporary etcd, if there is one.
 get_etcd_failure() {
+  local log_file="$1"
   jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
-    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${RUN_DIR}/etcd.log"
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
 # etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.

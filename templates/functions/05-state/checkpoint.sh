@@ -19,9 +19,10 @@ END
 # Sets IS_DATA_CURRENT to yes if no failover can be missing from this host's data. That takes a member which has been
 # running since it last had a leader: one that has restarted serves no clients, and may have been away for any time.
 assess_data_currency() {
+  local source="$1"
   local has_leader
   IS_DATA_CURRENT='no'
-  if [[ "${SOURCE}" != 'local' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
+  if [[ "${source}" != 'local' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
   has_leader=$(probe_leader "${CLIENT_URL}")
   if [[ "${has_leader}" == 'no' ]]; then IS_DATA_CURRENT='yes'; fi
 }

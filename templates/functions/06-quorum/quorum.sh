@@ -47,7 +47,9 @@ assess_survey() {
 }
 
 # Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
+# The source is `local` if this host's own data is to be restored.
 require_quorum_lost() {
+  local source="$1"
   local service_state stop_command fix
   require_silent_former_addresses
   require_no_leader "${SERVERS[@]}"
@@ -61,7 +63,7 @@ require_quorum_lost() {
         "if it has just started, wait a minute; otherwise correct the ports. Only if they are right and it cannot start: ${stop_command}, then run this script again"
     fi
     # Starting it may be all that the cluster needs.
-    if [[ "${SOURCE}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
+    if [[ "${source}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
   fi
 
   # The old members do not accept this one from its new address.
@@ -148,12 +150,13 @@ require_known_server() {
   fi
 }
 
+# A backup may name voters that the inventory does not.
 require_valid_fenced_option() {
-  local fenced="${OPTIONS[--fenced]:-}"
-  local host
+  local backup_voters="$1"
+  local host fenced="${OPTIONS[--fenced]:-}"
   for host in ${fenced//,/ }; do
     if has_moved "${host}"; then continue; fi
-    if [[ "${host}" == "${HOST}" ]] || ! is_listed "${host}" "${OTHER_SERVERS[*]} ${BACKUP_VOTERS}"; then
+    if [[ "${host}" == "${HOST}" ]] || ! is_listed "${host}" "${OTHER_SERVERS[*]} ${backup_voters}"; then
       die 64 "--fenced names ${host}, which is not one of the other servers" "choose from: ${OTHER_SERVERS[*]}"
     fi
   done
@@ -161,6 +164,7 @@ require_valid_fenced_option() {
 
 # Silence proves nothing, so the operator confirms that each unreachable server is off.
 require_fencing() {
+  local source="$1"
   local unreachable host machine typed
   local -a unconfirmed=()
   unreachable=$(get_servers_to_fence)
@@ -186,8 +190,8 @@ require_fencing() {
   # The answer may have taken minutes.
   OPTIONS[--fenced]="${unreachable// /,}"
   log "Confirmed: --fenced ${OPTIONS[--fenced]}"
-  require_quorum_lost
-  require_fencing
+  require_quorum_lost "${source}"
+  require_fencing "${source}"
 }
 
 # Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.

@@ -5,7 +5,8 @@ salvage_snapshot() {
   local copy="${RUN_DIR}/copy"
   copy_idle_data "${copy}"
   # Change: etcd --data-dir ${copy} ... --force-new-cluster ... (on a copy of etcd/, on loopback only)
-  until start_temporary_etcd "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; do
+  until start_temporary_etcd "${RUN_DIR}/etcd.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" \
+    --force-new-cluster; do
     skip_newest_raft_snapshot "${copy}"
   done
   if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
@@ -35,7 +36,7 @@ copy_idle_data() {
 skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
-  failure=$(get_etcd_failure)
+  failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
   if [[ -z "${failure}" ]]; then
     die 75 'the temporary etcd exited without reporting an error' \
       "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"

@@ -10,7 +10,7 @@ require_recoverable_host() {
   require_valid_api_certificates
   require_renamable_data
   require_free_loopback_ports
-  require_service_as_planned
+  require_service_as_planned "${directory}"
   if [[ -e "${SCRATCH}/backup/running.json" ]]; then
     version=$(get_installed_version)
     require_version_of_backup 'this machine' "${version}"

@@ -81,8 +81,9 @@ restore_rehearsed_backup() {
     die 75 'a recovery script is running on this machine' 'wait for it, then run this script again'
   fi
   # Change: etcd --data-dir ${RUN_DIR}/copy ... --force-new-cluster ... (on loopback only)
-  if ! start_temporary_etcd "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; then
-    failure=$(get_etcd_failure)
+  if ! start_temporary_etcd "${RUN_DIR}/etcd.log" "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" \
+    --force-new-cluster; then
+    failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
     die 78 "etcd does not start on the restored data: ${failure:-no error reported}" \
       "read ${DATA_DIR}/${RUN_DIR}/etcd.log, correct the cause, then run this script again"
   fi

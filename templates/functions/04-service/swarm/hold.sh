@@ -1,8 +1,8 @@
 # Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
 # the container needs the gate as a bind mount. Labels keep the settings that release_service restores.
 hold_service() {
-  local service="$1" data_dir="$2"
-  local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
+  local service="$1" data_dir="$2" recovery_id="$3"
+  local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
   local settings saved_delay delay mode limits limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
@@ -77,15 +77,6 @@ scale_down_hosts() {
   for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
   # Change: docker service scale ${SERVICE_OF[$@]}=0
   if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
-}
-
-hold_returning_servers() {
-  local deployed host
-  deployed=$(get_deployed_hosts "$@")
-  for host in ${deployed}; do
-    # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
-    if is_registered "${host}"; then hold_service "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}"; fi
-  done
 }
 
 release_other_servers() {

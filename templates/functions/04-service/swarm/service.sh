@@ -127,12 +127,13 @@ stop_returning_service() { kill_containers; }
 
 # Starts a returning host's Control Plane once its gate is open, and waits until its API answers.
 start_returning_service() {
+  local recovery_id="$1"
   local replicas
   # Swarm starts a held service by itself, but a rollback may have scaled it down.
   replicas=$(probe_replicas "${SERVICE}")
   # Rarely: a rollback has scaled it down
   # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
-  if [[ "${replicas}" == 0 ]]; then hold_service "${SERVICE}" "${DATA_DIR}"; fi
+  if [[ "${replicas}" == 0 ]]; then hold_service "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
   if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
@@ -209,10 +210,11 @@ probe_remote_hold() {
 
 # The mark tells other hosts that a recovery is in progress. It is a node label.
 set_recovery_mark() {
+  local recovery="$1"
   local node
   node=$(get_docker_info .Swarm.NodeID)
   # Change: docker node update --availability active --label-add plan.recovery=<recovery> <node>
-  run docker_retry node update --availability active --label-add "plan.recovery=${RUN_DIR##*/}" "${node}"
+  run docker_retry node update --availability active --label-add "plan.recovery=${recovery}" "${node}"
 }
 
 # This includes the mark of a recovery host that was itself lost.

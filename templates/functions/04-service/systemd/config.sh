@@ -1,7 +1,8 @@
 # On another port a healthy cluster looks like a lost one, and with another ID or mode a host joins as someone else.
 require_config_as_planned() {
+  local credentials_dir="$1"
   local file="${CONFIG_FILE}" mode='client'
-  if is_config_from_backup; then file="${SCRATCH}/backup/files${CONFIG_FILE}"; fi
+  if is_config_from_backup "${credentials_dir}"; then file="${credentials_dir}/files${CONFIG_FILE}"; fi
   if ! jq -ne 'input | objects' "${file}" >/dev/null 2>&1; then
     die 78 "${CONFIG_FILE} is missing or is not valid JSON" \
       "restore ${HOST}'s configuration, or correct systemd.configFile in the inventory"
@@ -40,7 +41,8 @@ require_setting() {
 
 # Succeeds if this host's backup has a configuration, and this machine has none or only the package's default.
 is_config_from_backup() {
-  local saved="${CREDENTIALS_DIR:-${DATA_DIR}}/files${CONFIG_FILE}"
+  local credentials_dir="$1"
+  local saved="${credentials_dir}/files${CONFIG_FILE}"
   if [[ ! -s "${saved}" ]]; then return 1; fi
   if [[ ! -s "${CONFIG_FILE}" ]]; then return 0; fi
   if [[ "$(<"${saved}")" == "$(<"${CONFIG_FILE}")" ]]; then return 1; fi
@@ -48,7 +50,8 @@ is_config_from_backup() {
 }
 
 install_config() {
+  local credentials_dir="$1"
   # Change: write ${CONFIG_FILE} (from the backup, keeping a numbered copy)
-  run install -D -m 600 --backup=numbered -- "${CREDENTIALS_DIR}/files${CONFIG_FILE}" "${CONFIG_FILE}"
+  run install -D -m 600 --backup=numbered -- "${credentials_dir}/files${CONFIG_FILE}" "${CONFIG_FILE}"
   run sync -f -- "${CONFIG_FILE}"
 }

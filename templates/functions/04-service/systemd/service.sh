@@ -15,7 +15,9 @@ get_start_command() {
   echo "rm -f ${hold} && systemctl daemon-reload && systemctl start ${SERVICE}"
 }
 
+# The credentials are in the data directory or in an opened backup, which also has a configuration.
 require_service_as_planned() {
+  local credentials_dir="${1:-${DATA_DIR}}"
   local load_state
   load_state=$(get_unit_property LoadState)
   case "${load_state}" in
@@ -26,7 +28,7 @@ require_service_as_planned() {
         'install the pgedge-control-plane package, or correct systemd.unit in the inventory'
       ;;
   esac
-  require_config_as_planned
+  require_config_as_planned "${credentials_dir}"
   require_configurable_address
   require_postgres_packages
 }
@@ -108,6 +110,9 @@ stop_service_for_rollback() { stop_service; }
 probe_remote_hold() { echo silent; }
 
 # The mark shows an operator who logs in here that a recovery is in progress.
-set_recovery_mark() { run write_file plan-recovery/in-progress <<<"${RUN_DIR##*/}"; }
+set_recovery_mark() {
+  local recovery="$1"
+  run write_file plan-recovery/in-progress <<<"${recovery}"
+}
 
 clear_recovery_mark() { run rm -f -- plan-recovery/in-progress; }

@@ -1,0 +1,13 @@
+# Sets VOTERS to the voting members.
+load_voters() {
+  local listing
+  listing=$(get_voters)
+  mapfile -t VOTERS <<<"${listing}"
+}
+
+require_healthy_voters() {
+  if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
+    die 75 "${LAST_STATE}" \
+      'start that host, then run this script again. Only if it is lost for good: bash recover.sh --gone HOST'
+  fi
+}
