@@ -36,9 +36,12 @@ unpack_state() {
 released='ddcce66/three-servers-two-lost'
 
 setup_file() {
-  mkdir "${GENERATED}/ddcce66"
-  node -e 'process.stdin.pipe(zlib.createBrotliDecompress()).pipe(process.stdout)' \
-    <"${BATS_TEST_DIRNAME}/../fixtures/releases/ddcce66/bundles.tar.br" | tar -x -C "${GENERATED}/ddcce66" "${three}"
+  local release
+  for release in ddcce66 cb1fd744; do
+    mkdir "${GENERATED}/${release}"
+    node -e 'process.stdin.pipe(zlib.createBrotliDecompress()).pipe(process.stdout)' \
+      <"${BATS_TEST_DIRNAME}/../fixtures/releases/${release}/bundles.tar.br" | tar -x -C "${GENERATED}/${release}" "${three}"
+  done
 }
 
 @test "ddcce66 stopped after phase 1, 2 or 3: the current scripts continue the same recovery" {
@@ -89,4 +92,29 @@ setup_file() {
   unpack_state interrupted ddcce66
   mv -- "$(run_dir host-1)" "$(here plan-recovery/acme-host-1-0123456789ab-1)"
   refused 78 'acme-host-1-0123456789ab-1 belongs to an unfinished recovery' "${prepare}"
+}
+
+# ---- cb1fd744
+
+# finish_after SCRIPT HOST...: that release has applied the script, and recover.sh continues on these hosts.
+finish_after() {
+  local host
+  world_after "cb1fd744/$1"
+  bundle="${three}"
+  for host in "${@:2}"; do recovered "${host}" 'Log in to' "${fenced[@]}"; done
+  recovered host-1 'The recovery is finished'
+  assert_voters host-1 host-2 host-3
+  assert [ ! -e "$(run_dir host-1 2)" ]
+}
+
+@test "cb1fd744 stopped after phase 2: the current scripts finish the same recovery" {
+  finish_after "${restore}" host-1 host-2 host-3
+}
+
+# bats test_tags=exhaustive
+@test "cb1fd744 stopped after any other script: the current scripts finish the same recovery" {
+  finish_after "${prepare}" host-1 host-2 host-3
+  finish_after "${rewrite}" host-1 host-2 host-3
+  finish_after "${start}" host-2 host-3
+  finish_after "${reattach}" host-3
 }
