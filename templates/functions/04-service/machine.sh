@@ -39,7 +39,7 @@ find_host() {
   local matches
   matches=$(get_hosts_by_machine_id)
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
-  HOST="${OPTIONS[--host]:-${matches}}"
+  HOST="${OPTIONS['--host']:-${matches}}"
   if [[ -z "${matches}" ]]; then
     die 78 'this machine has the address of no host in this bundle' \
       "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
