@@ -3,11 +3,13 @@
 import { Command } from 'commander';
 import { setHelp } from './help.ts';
 import { parseSingleValue } from './inventory-options.ts';
-import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
+import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
 interface ReviewOptions extends OutputOptions {
   readonly known?: string;
   readonly digests?: true;
+  readonly subject?: string;
+  readonly usual?: true;
 }
 
 export function reviewCommand(): Command {
@@ -18,11 +20,18 @@ export function reviewCommand(): Command {
     .option(
       '--digests',
       'print the digest of every main section, function, other executable file and client host, for --known',
-    );
+    )
+    .option(
+      '--subject <name>',
+      'with --digests: only this subject, such as base or scripts',
+      parseSingleValue,
+    )
+    .option('--usual', 'with --digests: only the code of the usual recovery');
   return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan review recovery': 'show every change that its scripts can make',
       'plan review recovery --digests >reviewed.txt': 'record what you have reviewed',
+      'plan review recovery --digests --subject base >>reviewed.txt': 'record one subject',
       'plan review recovery-2 --known reviewed.txt': 'list only what has changed since',
     },
     exits: {
@@ -35,14 +44,23 @@ export function reviewCommand(): Command {
   });
 }
 
-async function run(directory: string, options: ReviewOptions): Promise<void> {
+async function run(directory: string, options: ReviewOptions, command: Command): Promise<void> {
+  const { subject, usual, digests } = options;
+  if ((subject !== undefined || usual) && !digests)
+    exitWithUsage(command, '--subject and --usual need --digests');
   const known = options.known ?? null;
-  const { formatDigests, formatReview } = await import('../review/format-review.ts');
+  const { formatDigests, formatReview, listSubjects } = await import('../review/format-review.ts');
   const { reviewBundle } = await import('../review/review.ts');
   const reviewed = await reviewBundle(directory, known);
   const { diagnostics, result } = reviewed;
+  if (subject !== undefined && result !== null && !listSubjects(result).includes(subject)) {
+    exitWithUsage(
+      command,
+      `${directory} has no such subject; choose from: ${listSubjects(result).join(', ')}`,
+    );
+  }
   if (!(await printReport(reviewed, options)) || result === null) return;
-  if (!options.digests) print(formatReview(result, known));
+  if (!digests) print(formatReview(result, known));
   // Digests of changed files must not count as reviewed.
-  else if (diagnostics.length === 0) print(formatDigests(result));
+  else if (diagnostics.length === 0) print(formatDigests(result, options));
 }

@@ -22,9 +22,12 @@ export function addFileHeading(path: string, bash: string): string {
 
 export function readSubjectHeading(text: string) {
   const [, number = '0', title = ''] = /^# ==== (\d+)\. (.*) =+$/mu.exec(text) ?? [];
-  const lines = text.split('\n').slice(1);
-  const introduction = lines.map((line) => line.slice('# '.length)).join('\n');
-  return { number: Number(number), title, introduction };
+  // What the compiler adds to the introduction differs from script to script.
+  const [introduction = ''] = text
+    .replace(/^.*\n/u, '')
+    .replace(/^# ?/gmu, '')
+    .split(/\n\n(?=Sets:|State in )/u);
+  return { number: Number(number), title, name: title.toLowerCase(), introduction };
 }
 
 export function readFileHeading(text: string): string {

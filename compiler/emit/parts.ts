@@ -81,8 +81,13 @@ export function extractFunctions(text: string) {
   const functions = parseHeadedFunctions(text).map(
     ({ definition: { name, text }, ...headings }): ScriptFunction => ({ name, text, ...headings }),
   );
+  return { functions, rest: removeFunctions(text, functions) };
+}
+
+/** Also removes the headings and the empty lines. */
+export function removeFunctions(text: string, functions: readonly ScriptFunction[]): string {
   const rest = functions.reduce((remaining, each) => remaining.replace(each.text, ''), text);
-  return { functions, rest: removeHeadings(rest).replace(/\n{2,}/gu, '\n') };
+  return removeHeadings(rest).replace(/\n{2,}/gu, '\n');
 }
 
 /** A multi-line array constant. These list every host, and recur in most scripts of a bundle. */

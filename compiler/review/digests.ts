@@ -5,7 +5,7 @@ import { createDiagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';
 import { removeChangeLines } from '../emit/changes/list.ts';
 import { memoize } from '../emit/memoize.ts';
-import { isRecoveryScript, splitScript } from '../emit/parts.ts';
+import { isRecoveryScript, removeFunctions, splitScript } from '../emit/parts.ts';
 import type { SharedCode } from '../emit/review/reading-list.ts';
 import { countLines } from '../emit/review/sections.ts';
 import { inputName, planLimit, readInputText } from '../io/read.ts';
@@ -21,11 +21,15 @@ export interface NamedDigest {
   /** Computed without what an unrelated edit changes: the inventory digest, line numbers and client hosts. */
   readonly comparable: string;
   readonly name: string;
+  /** That of a function, such as `promotion`, and `scripts` for everything else. */
+  readonly subject: string;
   readonly lines: number;
   readonly scripts: readonly string[];
   /** Only for a client host. */
   readonly values?: Omit<Host, 'id' | 'notes'>;
 }
+
+export const scriptsSubject = 'scripts';
 
 /** Anything that is not one of these documents is treated as executable. */
 const documents =
@@ -44,7 +48,6 @@ export function listDigests(
   standIns: StandIns | null,
 ): readonly NamedDigest[] {
   const inventory = getInventoryDigests(bundle);
-  const getOwnCode = (text: string) => (isRecoveryScript(text) ? splitScript(text).main : text);
   const digestStandIn = memoize((text) =>
     digestComparable(getOwnCode(text), standIns?.inventory ?? []),
   );
@@ -56,20 +59,27 @@ export function listDigests(
     return {
       sha256: code === text ? sum : sha256(code),
       comparable: standIn === undefined ? own : digestStandIn(standIn),
-      name: `${code === text ? 'file' : 'page'} ${path}`,
+      name: `${isRecoveryScript(text) ? 'page' : 'file'} ${path}`,
+      subject: scriptsSubject,
       lines: text === '' ? 0 : countLines(code),
       scripts: [path],
     };
   });
-  const functions = sharedCode.map(({ digest, name, lines, scripts }) => {
-    return { sha256: digest, comparable: digest, name: `function ${name}`, lines, scripts };
-  });
+  const functions = sharedCode.map(({ digest, name, subject, lines, scripts }) => ({
+    sha256: digest,
+    comparable: digest,
+    name: `function ${name}`,
+    subject: subject || scriptsSubject,
+    lines,
+    scripts,
+  }));
   const hosts = (standIns?.clients ?? []).map(({ id, notes: _, ...values }) => {
     const digest = digestJson({ id, ...values });
     return {
       sha256: digest,
       comparable: digest,
       name: `host ${id}`,
+      subject: scriptsSubject,
       lines: 0,
       scripts: [],
       values,
@@ -77,6 +87,15 @@ export function listDigests(
   });
   const byName = (a: NamedDigest, b: NamedDigest) => compareText(a.name, b.name);
   return [...files.sort(byName), ...functions.sort(byName), ...hosts];
+}
+
+/** What is left of a script without the functions that have digests of their own. */
+function getOwnCode(text: string): string {
+  const { main, functions } = splitScript(text);
+  if (isRecoveryScript(text)) return main;
+  // The utilities of earlier releases have no subjects, and their digests are those of the whole file.
+  const shared = functions.filter(({ subject }) => subject !== '');
+  return shared.length === 0 ? text : removeFunctions(text, shared);
 }
 
 function digestComparable(code: string, inventory: readonly string[]): string {

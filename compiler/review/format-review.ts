@@ -4,12 +4,43 @@ import { describeAbsentHosts } from '../cluster/hosts.ts';
 import { runtimeName } from '../emit/review/reading-list.ts';
 import { abbreviateList, groupByCondition, type ScriptChanges } from '../emit/review/summary.ts';
 import { pluralize } from '../text/pluralize.ts';
-import type { NamedDigest } from './digests.ts';
+import { type NamedDigest, scriptsSubject } from './digests.ts';
 import type { ReviewResult } from './review.ts';
 
+/** What a reviewer has read. Without a field, that is everything. */
+export interface Selection {
+  readonly subject?: string;
+  readonly usual?: true;
+}
+
 /** Formats the file that `--known` reads. */
-export function formatDigests({ digests }: ReviewResult): string {
-  return digests.map(({ comparable, name }) => `${comparable}  ${name}\n`).join('');
+export function formatDigests(
+  { digests, parts }: ReviewResult,
+  { subject, usual }: Selection = {},
+): string {
+  const [functions, scripts] = [new Set(parts.usual.functions), new Set(parts.usual.scripts)];
+  const isUsual = ({ name, sha256, scripts: paths }: NamedDigest) =>
+    name.startsWith('function ') ? functions.has(sha256) : paths.every((path) => scripts.has(path));
+  return digests
+    .filter(
+      (item) => (subject === undefined || item.subject === subject) && (!usual || isUsual(item)),
+    )
+    .map(({ comparable, name }) => `${comparable}  ${name}\n`)
+    .join('');
+}
+
+/** In reading order, and starting with `scripts`. */
+export function listSubjects({ digests, parts }: ReviewResult): readonly string[] {
+  const ordered = [...parts.usual.subjects, ...parts.other.subjects].sort(
+    (a, b) => a.number - b.number,
+  );
+  return [
+    ...new Set([
+      scriptsSubject,
+      ...ordered.map(({ name }) => name),
+      ...digests.map(({ subject }) => subject),
+    ]),
+  ];
 }
 
 export function formatReview(result: ReviewResult, knownFile: string | null): string {
@@ -22,8 +53,13 @@ export function formatReview(result: ReviewResult, knownFile: string | null): st
       '            Record this digest, or compare it with the one recorded at review.',
     ],
     ...(fresh === null
-      ? [...formatChanges(result), formatReadingList(result)]
-      : [formatNewItems(fresh, result.digests.length, knownFile)]),
+      ? [
+          ...formatChanges(result),
+          result.parts.usual.subjects.length === 0
+            ? formatReadingList(result)
+            : formatSubjects(result),
+        ]
+      : [formatNewItems(fresh, result, knownFile)]),
   ];
   return `${paragraphs.map((lines) => lines.join('\n')).join('\n\n')}\n`;
 }
@@ -65,6 +101,31 @@ function formatScriptChanges({ path, title, similar, changes }: ScriptChanges): 
   ];
 }
 
+function formatSubjects(result: ReviewResult): readonly string[] {
+  const parts = [result.parts.usual, result.parts.other];
+  const formatRow = (name: string, cells: readonly (string | number)[]) =>
+    `  ${name.padEnd(14)}${cells.map((cell) => String(cell).padStart(16)).join('')}`;
+  const countLines = (name: string, { lines, subjects }: (typeof parts)[number]) =>
+    name === scriptsSubject
+      ? subjects.reduce((rest, subject) => rest - subject.lines, lines)
+      : (subjects.find((subject) => subject.name === name)?.lines ?? 0);
+  return [
+    'To review the code, read it by subject in REVIEW.html. Each function is counted once.',
+    formatRow('Lines', ['usual recovery', 'remaining code']),
+    ...listSubjects(result).map((name) =>
+      formatRow(
+        name,
+        parts.map((part) => countLines(name, part)),
+      ),
+    ),
+    formatRow(
+      'total',
+      parts.map(({ lines }) => lines),
+    ),
+  ];
+}
+
+/** For the bundles of earlier releases, which have no subjects. */
 function formatReadingList({ readingList }: ReviewResult): readonly string[] {
   return [
     'To review the code, read these scripts in order. Shared functions are counted where they first appear.',
@@ -76,7 +137,11 @@ function formatReadingList({ readingList }: ReviewResult): readonly string[] {
   ];
 }
 
-function formatNewItems(fresh: readonly NamedDigest[], total: number, knownFile: string | null) {
+function formatNewItems(
+  fresh: readonly NamedDigest[],
+  result: ReviewResult,
+  knownFile: string | null,
+) {
   if (fresh.length === 0) return [`Nothing is new: all executable code is listed in ${knownFile}.`];
   // The scripts of client hosts share a digest, and so do identical copies of a file.
   const groups = new Map<string, readonly [NamedDigest, number]>();
@@ -84,12 +149,18 @@ function formatNewItems(fresh: readonly NamedDigest[], total: number, knownFile:
     const [first, copies] = groups.get(item.comparable) ?? [item, -1];
     groups.set(item.comparable, [first, copies + 1]);
   }
+  const subjects = listSubjects(result);
+  const changed = subjects.filter((name) => fresh.some(({ subject }) => subject === name));
+  const unchanged = subjects.filter((name) => !changed.includes(name));
+  const formatGroup = ([item, copies]: readonly [NamedDigest, number]) =>
+    `  ${describeItem(item)}${copies > 0 ? ` (and ${copies} more like it)` : ''}`;
   return [
-    `New, not in ${knownFile}: ${fresh.length} of ${total} items`,
-    ...[...groups.values()].map(
-      ([item, copies]) =>
-        `  ${describeItem(item)}${copies > 0 ? ` (and ${copies} more like it)` : ''}`,
-    ),
+    `New, not in ${knownFile}: ${fresh.length} of ${result.digests.length} items`,
+    ...changed.flatMap((name) => [
+      `In subject ${name}:`,
+      ...[...groups.values()].filter(([{ subject }]) => subject === name).map(formatGroup),
+    ]),
+    ...(unchanged.length === 0 ? [] : [`Nothing is new in: ${unchanged.join(', ')}`]),
   ];
 }
 

@@ -10,7 +10,9 @@ import {
   type SharedCode,
 } from '../emit/review/reading-list.ts';
 import { countLines } from '../emit/review/sections.ts';
+import { arrangeBySubject, type CodePart, type CodeParts } from '../emit/review/subjects.ts';
 import { type ChangeSummary, selectExamples, summarizeChanges } from '../emit/review/summary.ts';
+import { sha256 } from '../io/sha256.ts';
 import type { Plan } from '../plan/ir.ts';
 import { readPlan } from '../plan/read.ts';
 import { analyzeScript } from './commands.ts';
@@ -42,6 +44,8 @@ export interface ReviewResult {
   readonly kinds: readonly Omit<ReturnType<typeof describeKind>, 'mutating'>[];
   /** All scripts, including utilities such as triage.sh, in the order of REVIEW.md. */
   readonly readingList: readonly { readonly paths: readonly string[]; readonly lines: number }[];
+  /** The code by subject, as REVIEW.md has it. The scripts of earlier releases have no subjects. */
+  readonly parts: Readonly<Record<keyof CodeParts, ReturnType<typeof describePart>>>;
   readonly engine: readonly ReviewedPiece[];
   readonly functions: readonly ReviewedPiece[];
   readonly digests: readonly NamedDigest[];
@@ -63,8 +67,11 @@ export async function reviewBundle(
 
   const { bundle } = opened;
   const plans = readPlans(bundle);
-  const { all, kinds, pieces } = readScripts(bundle);
-  const digests = listDigests(bundle, pieces, compileStandIns(bundle, plans));
+  const { all, kinds, pieces, library } = readScripts(bundle);
+  const changes = summarizeBundleChanges(bundle, plans);
+  const { usual, other } = arrangeBySubject(all, changes);
+  const unheaded = pieces.filter(({ subject }) => subject === '');
+  const digests = listDigests(bundle, [...library, ...unheaded], compileStandIns(bundle, plans));
   const fresh = reviewed && selectUnreviewed(bundle, digests, reviewed.digests);
   const diagnostics = describeFindings(bundle);
 
@@ -81,13 +88,14 @@ export async function reviewBundle(
       manifest: bundle.manifest,
       absent: bundle.absent,
       scripts: mainSections.length,
-      changes: summarizeBundleChanges(bundle, plans),
+      changes,
       pageLines: mainSections.reduce((sum, { lines }) => sum + lines, 0),
       engines: runtimes.map(({ digest }) => digest),
       functionsVariants: new Set(kinds.map(({ paths: [path = ''] }) => functionsAt(path, pieces)))
         .size,
       kinds: described.map(({ mutating, ...kind }) => kind),
-      readingList: planReading(all).map(({ paths, lines }) => ({ paths, lines })),
+      readingList: planReading([...usual.kinds, ...other.kinds]),
+      parts: { usual: describePart(usual), other: describePart(other) },
       engine: describePieces(runtimes),
       functions: describePieces(pieces.filter(({ isRuntime }) => !isRuntime)),
       digests,
@@ -126,7 +134,7 @@ function summarizeBundleChanges(bundle: OpenBundle, plans: ReadonlyMap<string, P
   return summarizeChanges(examples ?? [], (path) => readRecoveryScript(bundle, path));
 }
 
-/** `all` includes the utilities, while `kinds` and `pieces` are those of the recovery scripts. */
+/** `all` and `library` include the utilities, while `kinds` and `pieces` are those of the recovery scripts. */
 function readScripts(bundle: OpenBundle) {
   const [everything, recovery] = [createReadingList(), createReadingList()];
   for (const path of orderAsEmitted(bundle)) {
@@ -137,7 +145,8 @@ function readScripts(bundle: OpenBundle) {
     const text = readExecutable(bundle, path);
     if (text && isRecoveryScript(text)) recovery.add(path, text);
   }
-  return { all: everything.kinds(), kinds: recovery.kinds(), pieces: recovery.shared() };
+  const library = everything.shared().filter(({ subject }) => subject !== '');
+  return { all: everything.kinds(), kinds: recovery.kinds(), pieces: recovery.shared(), library };
 }
 
 /** Each plan's scripts, then its utilities. */
@@ -150,6 +159,23 @@ function orderAsEmitted(bundle: OpenBundle): readonly string[] {
   return [...new Set([...ordered, ...utilities, ...bundle.sums.keys()])].filter((path) =>
     bundle.sums.has(path),
   );
+}
+
+function describePart({ kinds, unheaded, subjects, lines }: CodePart) {
+  return {
+    lines,
+    scripts: kinds.flatMap(({ paths }) => paths),
+    /** The digests of its functions. */
+    functions: [...unheaded, ...subjects.flatMap(({ functions }) => functions)].map(({ text }) =>
+      sha256(text),
+    ),
+    subjects: subjects.map(({ number, name, lines, fingerprint }) => ({
+      number,
+      name,
+      lines,
+      fingerprint,
+    })),
+  };
 }
 
 function functionsAt(path: string, pieces: readonly SharedCode[]): string {

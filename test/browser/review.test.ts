@@ -61,19 +61,17 @@ test.each([1400, 400])(
     await change.scrollIntoViewIfNeeded();
     const place = await change.boundingBox();
     await change.click();
-    expect(await panel.locator('header').textContent()).toContain(
-      'revive_swarm in 01-prepare-on-host-1.sh',
+    expect(await panel.locator('header').textContent()).toContain('8. Swarm: the usual recovery');
+    expect(await page.locator('mark:target').textContent()).toMatch(
+      /^ +# Irreversible: docker swarm init/u,
     );
-    const [, line] =
-      /^(\d+) +# Irreversible: docker swarm init/u.exec(
-        (await page.locator('mark:target').textContent()) ?? '',
-      ) ?? [];
-    expect(await change.locator('..').textContent()).toContain(`line ${line})`);
+    expect(await page.locator('pre:has(:target)').textContent()).toContain('revive_swarm() {');
+    expect(await panel.evaluate((code) => code.scrollWidth - code.clientWidth)).toBe(0);
     expect((await page.locator('mark:target').boundingBox())?.y).toBeLessThan(900);
     expect(await change.boundingBox()).toEqual(place);
 
-    await panel.getByRole('link', { name: 'close_manager_connections' }).click();
-    expect(await panel.textContent()).toContain('run ss --kill');
+    await panel.getByRole('link', { name: 'close_manager_connections' }).first().click();
+    expect(await page.locator('pre:target').textContent()).toContain('run ss --kill');
     await panel.getByRole('link', { name: 'Close', exact: true }).click();
     expect(await panel.count()).toBe(0);
     expect(await change.boundingBox()).toEqual(place);
@@ -118,7 +116,9 @@ test('it is accessible with code open', { tags: ['exhaustive'] }, async () => {
     readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8'),
   );
   // The list of functions is long, and all its links are alike.
-  const context = { exclude: ['#the-code ~ ul', 'aside section:not(:has(:target))'] };
+  const context = {
+    exclude: ['#the-code-of-the-usual-recovery ~ ul', 'aside section:not(:has(:target))'],
+  };
   const { violations } = await page.evaluate<AxeResults>(`axe.run(${JSON.stringify(context)})`);
   expect(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`)).toEqual([]);
 });

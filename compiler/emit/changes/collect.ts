@@ -100,12 +100,15 @@ export function collectChanges({ main, library, constants }: Source): DeclaredCh
   return changes;
 }
 
+export function readCondition({ text }: Comment): readonly Condition[] {
+  const [, kind, condition] = conditionPattern.exec(text) ?? [];
+  return condition === undefined ? [] : [{ text: condition, isRare: kind === 'Rarely' }];
+}
+
 function addConditions(path: Path, comments: readonly Comment[]): Path {
-  const added = comments.flatMap(({ text }) => {
-    const [, kind, condition] = conditionPattern.exec(text) ?? [];
-    if (condition === undefined) return [];
-    return { text: expandText(condition, path.scope) ?? condition, isRare: kind === 'Rarely' };
-  });
+  const added = comments
+    .flatMap(readCondition)
+    .map(({ text, isRare }) => ({ text: expandText(text, path.scope) ?? text, isRare }));
   return added.length === 0 ? path : { ...path, conditions: [...path.conditions, ...added] };
 }
 

@@ -90,7 +90,7 @@ export function readChangeList(script: string): readonly Change[] | undefined {
 }
 
 /** Returns a function that turns a place into a line of the script, or into 0 if the script lacks the function. */
-function createLocator(script: string): (place: string) => number {
+export function createLocator(script: string): (place: string) => number {
   const linesBefore = new Map<string, number>();
   let commentStart = 0;
   for (const [index, line] of script.split('\n').entries()) {

@@ -67,6 +67,10 @@ function evaluatePart(part: WordPart, scope: Scope): Value {
     case 'ParameterExpansion':
       if (part.operation !== undefined || part.prefix !== undefined) return undefined;
       if (part.index === undefined) return lookUp(part.parameter, scope);
+      if (part.index.text === '*' && part.parameter in scope.constants) {
+        const items = lookUp(part.parameter, scope);
+        return items && [items.join(' ')];
+      }
       if (part.index.text !== '@') {
         return lookUpEntries(part.parameter, evaluateWord(part.index, scope), scope);
       }

@@ -6,7 +6,8 @@ import { resolveDependencies } from '../scripts/link.ts';
 import { createScriptEmitter, type EmittedFile } from '../scripts/script.ts';
 import type { Templates } from '../templates.ts';
 import { emitReviewHtml } from './html.ts';
-import { createReadingList, planReading } from './reading-list.ts';
+import { createReadingList } from './reading-list.ts';
+import { arrangeBySubject } from './subjects.ts';
 import { selectExamples, summarizeChanges } from './summary.ts';
 import { buildReviewView } from './view.ts';
 
@@ -32,10 +33,11 @@ export function createReviewEmitter() {
       ...examples.map(({ path, script }) => [path, emitScript(script).text] as const),
     ]);
     const summary = summarizeChanges(examples, (path) => scripts.get(path) ?? null);
-    const view = buildReviewView(plan, folder, summary, planReading(kinds));
+    const parts = arrangeBySubject(kinds, summary);
+    const view = buildReviewView({ plan, folder, summary, examples, scripts, parts });
     const markdown = render(templates.review, { ...view, title });
     yield { path: 'REVIEW.md', mode: 0o644, text: markdown };
-    const html = emitReviewHtml(title, markdown, scripts, templates);
+    const html = emitReviewHtml(title, markdown, scripts, parts, templates);
     yield { path: 'REVIEW.html', mode: 0o644, text: html };
     yield reviewScript;
   }

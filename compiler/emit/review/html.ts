@@ -1,20 +1,20 @@
-// Renders REVIEW.html: REVIEW.md in one file with the code that it links to, without JavaScript.
+// Renders REVIEW.html: REVIEW.md in one file with the code that it links to, without JavaScript. Neither an id nor a
+// line number counts from the top of a script, so an edit of one function changes only that function's markup.
 
 import { createHash } from 'node:crypto';
+import { createLocator } from '../changes/list.ts';
 import { memoize } from '../memoize.ts';
 import { renderHtml } from '../render.ts';
 import { escapeHtml } from '../runbook/inline.ts';
 import { convertMarkdownToHtml } from '../runbook/markdown.ts';
 import type { Templates } from '../templates.ts';
-import { locateSections, type Section, type Sections } from './sections.ts';
+import { locateSections } from './sections.ts';
+import type { CodeParts, Piece } from './subjects.ts';
 
-/** A section of a script, which a link opens next to the text. */
+/** What a link opens next to the text: a main section, the runtime, or one part of a subject. */
 interface Panel {
-  readonly id: string;
-  readonly path: string;
-  readonly section: Section;
-  /** The lines that links point at. */
-  readonly targets: Set<number>;
+  readonly title: string;
+  readonly pieces: readonly Piece[];
 }
 
 /** `scripts` has the text of every script that the Markdown links to. */
@@ -22,35 +22,36 @@ export function emitReviewHtml(
   title: string,
   markdown: string,
   scripts: ReadonlyMap<string, string>,
+  parts: CodeParts,
   templates: Templates,
 ): string {
-  const sectionsOf = new Map([...scripts].map(([path, text]) => [path, locateSections(text)]));
-  const panels = new Map<Section, Panel>();
+  const panels = listPanels(parts);
+  const shared = new Set(panels.flatMap(({ pieces }) => pieces.map(({ name }) => name)));
+  const mainSections = new Map<string, Piece>();
+  const targets = new Set<string>();
+  const readScript = memoize((path) => {
+    const text = scripts.get(path) ?? '';
+    return { main: locateSections(text).main, locate: createLocator(text) };
+  });
 
-  /** Turns a link to a line, or to a whole section, into a link to its panel. */
-  function linkToPanel(link: string, path: string, first: string, range?: string): string {
-    const sections = sectionsOf.get(path);
-    if (sections === undefined) return link;
-    const line = Number(first);
-    const section =
-      sections.functions.findLast(({ firstLine }) => firstLine <= line) ?? sections.main;
-    const panel = panels.get(section) ?? {
-      id: `code-${panels.size + 1}`,
-      path,
-      section,
-      targets: new Set(),
-    };
-    panels.set(section, panel);
-    if (range !== undefined) return `<a href="#${panel.id}">`;
-    panel.targets.add(line);
-    return `<a href="#${panel.id}-${line}">`;
+  /** Turns a link to a script, a function or a line of a function into a link to that code on the page. */
+  function linkToCode(link: string, path: string, name = '', line = '1'): string {
+    if (!scripts.has(path)) return link;
+    const { main, locate } = readScript(path);
+    const lineInMain = name === '' ? 1 : locate(`${name}:${line}`) - main.firstLine + 1;
+    const isInMain = lineInMain >= 1 && lineInMain <= main.lastLine - main.firstLine + 1;
+    if (isInMain) mainSections.set(path, { ...main, path, name: path });
+    const id = isInMain ? getLineId(path, lineInMain) : getLineId(name, Number(line));
+    targets.add(id);
+    return `<a href="#${id}">`;
   }
 
   const { intro, rest, sections } = convertMarkdownToHtml(markdown);
-  const body = rest.replace(/<a href="([\w./-]+\.sh)#L(\d+)(-L\d+)?">/gu, linkToPanel);
-  const idByText = new Map(
-    [...panels.values()].reverse().map(({ id, section }) => [section.text, id]),
-  );
+  const body = rest.replace(/<a href="([\w./-]+\.sh)(?:#(\w+)(?:-(\d+))?)?">/gu, linkToCode);
+  const mainPanels = [...mainSections].map(([path, piece]) => ({
+    title: `Main section of ${path}`,
+    pieces: [piece],
+  }));
   const style = `${templates.runbookStyle}${templates.reviewStyle}`;
   return renderHtml(templates.reviewPage, {
     title,
@@ -60,13 +61,30 @@ export function emitReviewHtml(
     sections,
     intro: { html: intro },
     rest: { html: body },
-    panels: [...panels.values()].map((panel) => {
-      const { functions } = sectionsOf.get(panel.path) as Sections;
-      const idByName = new Map(functions.map(({ name, text }) => [name, idByText.get(text)]));
-      const { id, path, section } = panel;
-      return { id, path, name: section.name, code: { html: formatCode(panel, idByName) } };
-    }),
+    panels: [...mainPanels, ...panels].map(({ title, pieces }) => ({
+      title,
+      pieces: pieces.map((piece, index) => ({
+        id: getLineId(piece.name, 1),
+        heading: piece.file === pieces[index - 1]?.file ? '' : piece.file,
+        code: { html: formatCode(piece, shared, targets) },
+      })),
+    })),
   });
+}
+
+function listPanels({ usual, other }: CodeParts): Panel[] {
+  return [usual, other].flatMap((part) => [
+    ...part.unheaded.map((piece) => ({ title: `The ${piece.name}`, pieces: [piece] })),
+    ...part.subjects.map(({ number, title, functions }) => ({
+      title: `${number}. ${title}: ${part === usual ? 'the usual recovery' : 'the remaining code'}`,
+      pieces: functions,
+    })),
+  ]);
+}
+
+/** The prefix keeps a function apart from a heading of the same name. */
+function getLineId(name: string, line: number): string {
+  return line === 1 ? `_${name}` : `_${name}-${line}`;
 }
 
 /** Splits a line into escaped text and, at the odd positions, the words that may be calls. */
@@ -80,22 +98,24 @@ const splitCode = memoize((line) => {
   return parts;
 });
 
-/** Numbers the lines, marks those that are linked to, and links each call to its function. */
+/** Marks the lines that are linked to, and links each call to its function. The style sheet numbers the lines. */
 function formatCode(
-  { id, section, targets }: Panel,
-  idByName: ReadonlyMap<string, string | undefined>,
+  { name, text }: Piece,
+  shared: ReadonlySet<string>,
+  targets: ReadonlySet<string>,
 ) {
-  const linkCall = (word: string) => {
-    const target = word === section.name ? undefined : idByName.get(word);
-    return target === undefined ? word : `<a href="#${target}">${word}</a>`;
-  };
-  const formatLine = (text: string, index: number) => {
-    const line = section.firstLine + index;
-    const html = splitCode(text)
+  const linkCall = (word: string) =>
+    word !== name && word !== 'runtime' && shared.has(word)
+      ? `<a href="#${getLineId(word, 1)}">${word}</a>`
+      : word;
+  const formatLine = (line: string, index: number) => {
+    const html = splitCode(line)
       .map((part, at) => (at % 2 === 0 ? part : linkCall(part)))
       .join('');
-    const numbered = `<i>${line}</i>${html}`;
-    return targets.has(line) ? `<mark id="${id}-${line}">${numbered}</mark>` : numbered;
+    const id = getLineId(name, index + 1);
+    return index > 0 && targets.has(id)
+      ? `<mark id="${id}">${html}</mark>`
+      : `<span>${html}</span>`;
   };
-  return section.text.trimEnd().split('\n').map(formatLine).join('\n');
+  return text.trimEnd().split('\n').map(formatLine).join('\n');
 }

@@ -1,9 +1,10 @@
 // Reduces a bundle to what a reviewer must read: one script of each kind, and each function once.
 
 import { sha256 } from '../../io/sha256.ts';
+import { readSubjectHeading } from '../headings.ts';
 import { memoizeLast } from '../memoize.ts';
 import { splitScript, stripValues, summarizeScript } from '../parts.ts';
-import { countLines, locateSections, type Section } from './sections.ts';
+import { countLines, locateSections, sumLines } from './sections.ts';
 
 /** Scripts that differ only in values such as host ids, addresses and paths. */
 export interface ScriptKind {
@@ -20,6 +21,8 @@ export interface SharedCode {
   readonly digest: string;
   readonly lines: number;
   readonly isRuntime: boolean;
+  /** Such as `promotion`. Empty for a function under no heading. */
+  readonly subject: string;
   readonly scripts: string[];
 }
 
@@ -50,7 +53,10 @@ export function createReadingList() {
       };
       kinds.set(shape, kind);
       kind.paths.push(path);
-      for (const { name, text: code } of [...functions, { name: runtimeName, text: runtime }]) {
+      for (const { name, text: code, subject } of [
+        ...functions,
+        { name: runtimeName, text: runtime, subject: '' },
+      ]) {
         const known = shared.get(code);
         known?.scripts.push(path);
         if (known !== undefined || code === '') continue;
@@ -59,6 +65,7 @@ export function createReadingList() {
           digest: sha256(code),
           lines: countLines(code),
           isRuntime: code === runtime,
+          subject: readSubjectHeading(subject).name,
           scripts: [path],
         });
       }
@@ -67,21 +74,13 @@ export function createReadingList() {
   };
 }
 
-/** What to read in one kind of script. */
-export interface Reading extends Pick<ScriptKind, 'paths' | 'title'> {
-  readonly main: Section;
-  /** The functions that no earlier kind contains. */
-  readonly functions: readonly Section[];
-  readonly lines: number;
-}
-
-export function planReading(kinds: readonly ScriptKind[]): readonly Reading[] {
+/** The lines to read in each kind of script, counting a function where it first appears. */
+export function planReading(kinds: readonly ScriptKind[]) {
   const read = new Set<string>();
-  return kinds.map(({ paths, title, text }) => {
+  return kinds.map(({ paths, text }) => {
     const { main, functions: all } = locateSections(text);
     const functions = all.filter((section) => !read.has(section.text));
     for (const section of functions) read.add(section.text);
-    const lines = [main, ...functions].reduce((sum, section) => sum + countLines(section.text), 0);
-    return { paths, title, main, functions, lines };
+    return { paths, lines: sumLines([main, ...functions]) };
   });
 }

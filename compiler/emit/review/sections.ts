@@ -1,10 +1,8 @@
 // Finds the lines of a script's main section and of each of its functions.
 
-import { getGeneratedSection, splitScript } from '../parts.ts';
+import { getGeneratedSection, type ScriptFunction, splitScript } from '../parts.ts';
 
-export interface Section {
-  readonly name: string;
-  readonly text: string;
+export interface Section extends ScriptFunction {
   readonly firstLine: number;
   readonly lastLine: number;
 }
@@ -18,20 +16,25 @@ export interface Sections {
 export function locateSections(script: string): Sections {
   let [offset, line] = [0, 1];
   /** Sections are located in order, so that the script is scanned only once. */
-  const locate = (name: string, text: string): Section => {
+  const locate = ({
+    name,
+    text,
+    subject = '',
+    file = '',
+  }: Pick<Section, 'name' | 'text'> & Partial<Section>): Section => {
     const start = script.indexOf(text, offset);
     line += countLines(`${script.slice(offset, start)}.`) - 1;
     offset = start;
-    return { name, text, firstLine: line, lastLine: line + countLines(text) - 1 };
+    return { name, text, subject, file, firstLine: line, lastLine: line + countLines(text) - 1 };
   };
   const generated = getGeneratedSection(script);
   const { functions, runtime } = splitScript(script);
   return {
-    main: locate('main section', getMainCode(script)),
+    main: locate({ name: 'main section', text: getMainCode(script) }),
     functions: [
       ...functions.filter(({ text }) => !generated.includes(text)),
       ...(runtime === '' ? [] : [{ name: 'runtime', text: runtime }]),
-    ].map(({ name, text }) => locate(name, text)),
+    ].map(locate),
   };
 }
 
@@ -46,4 +49,8 @@ export function countLines(text: string): number {
   let count = text.endsWith('\n') ? 0 : 1;
   for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) count += 1;
   return count;
+}
+
+export function sumLines(sections: readonly Section[]): number {
+  return sections.reduce((sum, { text }) => sum + countLines(text), 0);
 }

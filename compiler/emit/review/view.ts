@@ -3,54 +3,75 @@
 import type { Plan } from '../../plan/ir.ts';
 import { pluralize } from '../../text/pluralize.ts';
 import { toolPath } from '../../tools/tool.ts';
+import { readFileHeading } from '../headings.ts';
+import { summarizeScript } from '../parts.ts';
 import { code, type Inline, joinSpans } from '../runbook/inline.ts';
+import { getPlanConstants, getScriptConstants } from '../scripts/constants.ts';
 import { createViewBuilder } from '../scripts/view.ts';
-import type { Reading } from './reading-list.ts';
-import type { Section } from './sections.ts';
+import { sumLines } from './sections.ts';
+import type { CodePart, CodeParts, Piece } from './subjects.ts';
 import {
   abbreviateList,
   type ChangeSummary,
+  type Example,
   groupByCondition,
   type ScriptChanges,
 } from './summary.ts';
+import { describeUndo, walkThrough } from './walkthrough.ts';
 
-/** `folder` is where the plan is in the bundle: a pre-incident bundle shows its first plan. */
-export function buildReviewView(
-  plan: Plan,
-  folder: string,
-  summary: ChangeSummary,
-  readings: readonly Reading[],
-) {
+interface Review {
+  readonly plan: Plan;
+  /** Where the plan is in the bundle: a pre-incident bundle shows its first plan. */
+  readonly folder: string;
+  readonly summary: ChangeSummary;
+  readonly examples: readonly Example[];
+  /** The text of each example, by path. */
+  readonly scripts: ReadonlyMap<string, string>;
+  readonly parts: CodeParts;
+}
+
+export function buildReviewView(review: Review) {
+  const { plan, folder, summary, parts } = review;
   const { recovery, tools = [] } = plan;
   const { planView } = createViewBuilder(plan);
   const codes = (texts: readonly string[]) => joinSpans([...new Set(texts)].map(code), ', ');
   const findChanges = (pattern: RegExp) => listMatchingChanges(summary, pattern);
+  const describeWalkthroughs = createWalkthroughDescriber(review);
   return {
     ...planView,
     hasSeveralPlans: folder !== '' && recovery.chosen === 'each',
-    sections: [
-      { isUsual: true, isRare: false, scripts: summary.usual.map(describeScript) },
-      { isUsual: false, isRare: true, scripts: summary.rare.map(describeScript) },
-      { isUsual: false, isRare: false, scripts: summary.other.map(describeScript) },
+    parts: [
+      {
+        isUsual: true,
+        lists: [{ title: 'The usual recovery', scripts: summary.usual.map(describeScript) }],
+        walkthroughs: describeWalkthroughs(summary.usual),
+        code: describeCode(parts.usual),
+      },
+      {
+        isUsual: false,
+        lists: [
+          { title: 'Rarer paths of the same scripts', scripts: summary.rare.map(describeScript) },
+          { title: 'Scripts that run only on request', scripts: summary.other.map(describeScript) },
+        ],
+        walkthroughs: describeWalkthroughs(summary.other),
+        code: describeCode(parts.other),
+      },
     ],
     serverList: codes(planView.servers.map(({ id, address }) => `${id} ${address}`)),
     dataDirectories: codes(planView.servers.map(({ data }) => data)),
     etcdWrites: findChanges(/^etcdctl (?:(?:put|del) (?!plan-recovery)|user )/u),
     swarmLeaves: findChanges(/^docker swarm leave /u),
     kills: findChanges(/^(?:docker|systemctl) kill /u),
-    totalLines: readings.reduce((sum, { lines }) => sum + lines, 0),
-    readings: readings.map(describeReading),
     tools: tools.map((tool) => ({ ...tool, path: toolPath(tool) })),
   };
 }
 
 function describeScript({ path, title, similar, changes }: ScriptChanges) {
-  const described = changes.map(({ command, note, line, ...change }) => ({
+  const described = changes.map(({ command, note, place, ...change }) => ({
     ...change,
     command: [code(command)] satisfies Inline,
     note: note === '' ? null : [note],
-    line,
-    link: `${path}#L${line}`,
+    link: linkToPlace(path, place),
   }));
   return {
     path,
@@ -67,27 +88,73 @@ function describeScript({ path, title, similar, changes }: ScriptChanges) {
 function listMatchingChanges({ usual, rare, other }: ChangeSummary, pattern: RegExp) {
   const links = new Map<string, string>();
   for (const { path, changes } of [...usual, ...rare, ...other]) {
-    for (const { command, line } of changes) {
-      if (pattern.test(command) && !links.has(command)) links.set(command, `${path}#L${line}`);
+    for (const { command, place } of changes) {
+      if (pattern.test(command) && !links.has(command))
+        links.set(command, linkToPlace(path, place));
     }
   }
   return [...links].map(([command, link]) => ({ command: [code(command)], link }));
 }
 
-function describeReading({
-  paths: [path = '', ...others],
-  title,
-  main,
-  functions,
-  lines,
-}: Reading) {
-  const getLink = ({ firstLine, lastLine }: Section) => `${path}#L${firstLine}-L${lastLine}`;
+function linkToPlace(path: string, place: string): string {
+  return `${path}#${place.replace(':', '-')}`;
+}
+
+/** A check's errors are listed only at the first script that has it. */
+function createWalkthroughDescriber({ plan, examples, scripts }: Review) {
+  const { viewOf } = createViewBuilder(plan);
+  const planConstants = getPlanConstants(plan);
+  const explained = new Set<string>();
+  const describe = ({ path, script }: Example) => {
+    const text = scripts.get(path) ?? '';
+    const { title, lasting } = summarizeScript(text);
+    const { checks, steps } = walkThrough(text, {
+      ...getScriptConstants(script, viewOf(script)),
+      ...planConstants,
+    });
+    return {
+      path,
+      title: [title],
+      lasting: lasting === '' ? null : [lasting],
+      checks: checks.map(({ name, errors }) => {
+        const key = [name, ...errors].join();
+        const isNew = !explained.has(key);
+        explained.add(key);
+        return {
+          title: name.replaceAll('_', ' ').replace(/^./u, (letter) => letter.toUpperCase()),
+          link: `${path}#${name}`,
+          errors: isNew ? errors.map((error) => [error]) : [],
+        };
+      }),
+      steps: steps.map(({ title, condition, changes }) => ({
+        title: [condition === '' ? title : `If ${condition}: ${title}`],
+        undo: [describeUndo(changes)],
+        isIrreversible: changes.some(({ isIrreversible }) => isIrreversible),
+      })),
+    };
+  };
+  return (listed: readonly ScriptChanges[]) =>
+    examples.filter(({ path }) => listed.some((each) => each.path === path)).map(describe);
+}
+
+function describeCode({ kinds, unheaded, subjects, lines }: CodePart) {
+  const describePiece = ({ path, name }: Piece) => ({ name, link: `${path}#${name}` });
   return {
-    path,
-    link: getLink(main),
-    title: [title],
-    others: others.length === 0 ? '' : pluralize(others.length, 'similar script'),
     lines,
-    functions: functions.map((section) => ({ name: section.name, link: getLink(section) })),
+    kinds: kinds.map(({ paths: [path = '', ...others], own }) => ({
+      path,
+      others: others.length === 0 ? '' : pluralize(others.length, 'similar script'),
+      lines: sumLines([own]),
+    })),
+    unheaded: unheaded.map((piece) => ({ ...describePiece(piece), lines: sumLines([piece]) })),
+    subjects: subjects.map(({ functions, introduction, ...subject }) => ({
+      ...subject,
+      introduction: [introduction],
+      link: functions.map(describePiece)[0]?.link,
+      files: [...new Set(functions.map(({ file }) => file))].map((file) => ({
+        path: readFileHeading(file),
+        functions: functions.filter((piece) => piece.file === file).map(describePiece),
+      })),
+    })),
   };
 }

@@ -4,7 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { formatDigests, formatReview } from '../../../compiler/review/format-review.ts';
+import {
+  formatDigests,
+  formatReview,
+  listSubjects,
+} from '../../../compiler/review/format-review.ts';
 import { reviewBundle } from '../../../compiler/review/review.ts';
 import { inventoryOf } from '../inventories.ts';
 import {
@@ -51,6 +55,35 @@ test('an unmodified bundle has nothing new, and every main section and function 
   expect(result?.fresh).toEqual([]);
   const pages = result?.digests.filter(({ name }) => name.startsWith('page ')) ?? [];
   expect(pages.map(({ name }) => name.slice(5)).sort()).toEqual([...scripts].sort());
+});
+
+test('a team signs subject by subject, and what nobody has signed stays new', async () => {
+  const { result } = await pristineReview;
+  if (result === null) throw new Error('no result');
+  const others = listSubjects(result).filter((subject) => subject !== 'swarm');
+  const signed = [
+    ...others.map((subject) => ({ subject })),
+    { subject: 'swarm', usual: true } as const,
+  ];
+  const file = join(place, 'signed.txt');
+  writeFileSync(file, signed.map((selection) => formatDigests(result, selection)).join(''));
+  const { result: now } = await reviewBundle(bundle, file);
+  const names = now?.fresh?.map(({ name }) => name);
+  expect(names).toContain('function create_swarm');
+  expect(names).not.toContain('function revive_swarm');
+  const text = now && formatReview(now, 'signed.txt');
+  expect(text?.match(/^In subject .*/gmu)).toEqual(['In subject swarm:']);
+  expect(text).toContain(`Nothing is new in: ${others.join(', ')}`);
+});
+
+test('a changed function makes only its subject new, in recover.sh too', async () => {
+  const changed = written(
+    files.map((file) => ({ ...file, text: file.text.replace('\nwarn() {\n', '$&  :\n') })),
+  );
+  const { result } = await reviewBundle(changed, await known());
+  rmSync(changed, { recursive: true });
+  expect(result?.fresh).toMatchObject([{ name: 'function warn', subject: 'base' }]);
+  expect(result?.fresh?.[0]?.scripts).toContain('recover.sh');
 });
 
 test.each(['recover.sh', 'triage.sh', 'review.sh'])('%s: a change is new', async (path) => {
