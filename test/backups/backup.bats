@@ -52,6 +52,17 @@ load case
   back_up 1 'stack control-plane could not be exported'
 }
 
+@test "the export follows a service that was updated after its deploy, and so does the copy that a recovery has left" {
+  mkdir -p "${DATA}/plan-recovery"
+  cp "${FIXTURES}/stack.expected" "${DATA}/plan-recovery/stack.yaml"
+  edit_json "${WORK}/swarm/services.json" '.[0].Spec.TaskTemplate.ContainerSpec |= (.Image = "hub:5000/cp:v0.11.0@sha256:45"
+    | .Mounts += [{Type: "bind", Source: "/gate", Target: "/plan-recovery"}])'
+  BUNDLE=encrypted back_up
+  tar -xOf "$(newest)" stack.yaml | diff - <(sed 's,control-plane:v0.10.0,hub:5000/cp:v0.11.0,' "${FIXTURES}/stack.expected")
+  tar -xOf "$(newest)" stack.yaml | diff - "${DATA}/plan-recovery/stack.yaml"
+  diff "${FIXTURES}/stack.expected" "${DATA}/plan-recovery/stack.yaml.old"
+}
+
 @test "the container's configuration and TLS files are found through its mounts" {
   echo key >"${WORK}/site/my api.key"
   echo certificate >"${WORK}/site/api.crt"

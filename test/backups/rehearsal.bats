@@ -69,9 +69,11 @@ fails() {
   fails 69 'https://github.com/etcd-io/etcd/releases'
 }
 
-@test "a stack file that sets other variables than the running container is pointed out, without their values" {
-  edit_json "${WORK}/swarm/container.json" '.[0].Config.Env = ["PGEDGE_HOST_ID=host-1", "PGEDGE_MQTT__PASSWORD=secret-1"]'
+@test "a stack file that has another image or other variables than the running container is pointed out, without their values" {
+  edit_json "${WORK}/swarm/container.json" '.[0].Config.Env = ["PGEDGE_HOST_ID=host-1", "PGEDGE_MQTT__PASSWORD=secret-1"]
+    | .[0].Config.Image = "control-plane:v0.10.1@sha256:45"'
   rehearse 0 'WARNING: the stack file does not set PGEDGE_MQTT__PASSWORD as in the Control Plane that was running'
+  assert_output --partial 'has the image control-plane:v0.10.0, but the Control Plane was running control-plane:v0.10.1'
 }
 
 @test "tools that lack options are named, instead of the backup being called damaged" {

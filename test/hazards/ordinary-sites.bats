@@ -60,3 +60,14 @@ setup_file() {
   set_state host/host-1/public-address 203.0.113.1
   recovered host-1 'Log in to host-2' "${fenced[@]}"
 }
+
+@test "phase 4 finishes although the list of instances does not fit into one argument" {
+  local script='total-loss/04-start-on-node-1.sh' instances
+  world_before "${script}"
+  # Long names make the list as large as that of 900 instances, at a fraction of the time.
+  instances=$(jq -nc '{kvs: [range(30) | {instance_id: "instance-\(.)", host_id: "node-2", node_name: "n1",
+    database_id: ("database-\(.)" + "x" * 2500)} | {key: (.instance_id | @base64), value: (tojson | @base64)}]}')
+  fault 'etcdctl *get *--prefix */instances/*' answer "${instances}"
+  applied "${script}"
+  assert_ran 'etcdctl .*get .*--prefix .*/instances/'
+}

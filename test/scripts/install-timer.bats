@@ -24,6 +24,10 @@ units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\
     run on_machine host-1 "${place}/before/${kind}-on-host-1.sh" --apply
     assert_ended 0
   done
+  # The install of uutils cannot replace a file with the contents of a pipe.
+  mkdir -p "${WORLD}/disk/host-1/usr/local/bin"
+  printf '#!/bin/bash\n[[ "$*" != */dev/stdin* ]] && exec /usr/bin/install "$@"\n' \
+    | install /dev/stdin "${WORLD}/disk/host-1/usr/local/bin/install"
   applied "${install}"
   applied "${install}" --remove
   assert_equal "$(units)" ''

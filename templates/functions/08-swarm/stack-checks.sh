@@ -101,6 +101,9 @@ require_stack_image() {
   if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
     tag=$(get_image_tag "${image}")
     require_version_of_backup 'the stack file' "${tag}"
+    if [[ -n "${running}" && "${running%@*}" != "${image%@*}" && "${running%@*}" != "${image}:latest" ]]; then
+      warn "the stack file has the image ${image}, but the Control Plane was running ${running%@*}"
+    fi
   fi
 
   if { ! is_new_machine_view && has_image "${image}"; } || is_in_registry "${image}"; then

@@ -5,7 +5,8 @@ list_unknown_databases() {
   local known deployed
   known=$(list_databases) || return
   deployed=$(list_deployed_databases) || return
-  jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
+  jq -nr --rawfile known <(printf '%s' "${known}") --rawfile deployed <(printf '%s' "${deployed}") \
+    '$deployed / "\n" - $known / "\n" - [""] | unique[]'
 }
 
 # Prints the database of each instance on this host. A scope is DATABASE:NODE.
@@ -25,8 +26,8 @@ list_local_instances() {
 note_unknown_instances() {
   local instances unknown scope instance note
   instances=$(get_instances)
-  unknown=$(list_local_instances | jq -Rr --argjson known "${instances}" '(. / " ") as [$scope, $id]
-    | select(IN($scope; $known[].scope) and (IN($id; $known[].id) | not))')
+  unknown=$(list_local_instances | jq -Rr --slurpfile known <(printf '%s' "${instances}") '
+    (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))')
   if [[ -z "${unknown}" ]]; then return 0; fi
   while read -r scope instance; do
     note="${instance} on ${HOST} is not in the backup, and may have been the primary of ${scope}: keep a copy of its \

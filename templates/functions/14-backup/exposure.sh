@@ -6,7 +6,7 @@ report_exposure() {
   rows=$(list_exposure)
   jq -r '"\(.kind) \(.name) \(.readOnly.count) \(.lastCopy.count) \(.offHost) \(.age // "unknown")"' <<<"${rows}" \
     | run write_file plan-recovery/exposure
-  format_exposure <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
+  jq_format_exposure -rs <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
 }
 
 # Prints a JSON object for each quorum and each database: kind, name, readOnly and lastCopy (each the smallest
@@ -25,25 +25,9 @@ list_exposure() {
   done
 }
 
-# Adds readOnly and lastCopy to a row, given JSON lists of the hosts that are down and of the voters.
-# A database is read-only once none of its nodes has a primary. A node of one instance keeps writing without etcd, and
-# one with replicas does not. So it takes either every instance, or the single instances and etcd's quorum.
 assess_losses() {
   local down="$1" voters="$2"
-  jq -c --argjson down "${down}" --argjson voters "${voters}" '
-    def loss($hosts; $more; $among): ([$more, 0] | max) as $more | {
-      count: (($hosts | length) + $more),
-      words: ([($hosts | select(length > 0) | join(", ")),
-        ($among | select($more > 0) | if $more < length then "any \($more) of " else "" end + join(", "))]
-        | if length == 0 then "already" else join(" and ") end)};
-    def quorum_loss($also): ($voters - $down - $also | sort) as $rest
-      | loss($also; ($rest | length) - ($voters | length / 2 | floor); $rest);
-    if .kind == "quorum" then .readOnly = quorum_loss([]) | .lastCopy = loss($voters - $down | sort; 0; [])
-    else
-      .lastCopy = loss(([.nodes[][]] | unique) - $down; 0; [])
-      | quorum_loss(([.nodes[] | select(length == 1)[]] | unique) - $down) as $without_etcd
-      | .readOnly = if $without_etcd.count < .lastCopy.count then $without_etcd else .lastCopy end
-    end'
+  jq_assess_losses -c --argjson down "${down}" --argjson voters "${voters}"
 }
 
 # Prints the row of a quorum. Its backup is the off-host copy of the archive.
@@ -137,15 +121,4 @@ get_backup_age() {
   fi
   now=$(date +%s)
   if [[ -z "${finished}" ]]; then echo none; else echo "$((now - finished))"; fi
-}
-
-format_exposure() {
-  jq -rs '
-    def age: if . == "none" then "no backup yet" elif type != "number" then "age unknown"
-      elif . < 7200 then "\(. / 60 | floor) min old" elif . < 172800 then "\(. / 3600 | floor) h old"
-      else "\(. / 86400 | floor) days old" end;
-    [["", "READ-ONLY AFTER LOSING", "LAST COPY LOST WITH", "BACKUP OFF THOSE HOSTS"],
-     (.[] | [.name, .readOnly.words, .lastCopy.words, if .offHost == "no" then "NONE" else "\(.offHost), \(.age | age)" end])]
-    | (transpose | map(map(length) | max)) as $widths
-    | .[] | [to_entries[] | .value + " " * ($widths[.key] + 2 - (.value | length))] | add | sub(" +$"; "")'
 }

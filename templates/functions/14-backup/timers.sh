@@ -66,10 +66,17 @@ exit "${status}"
 END
 }
 
+# Writes standard input to a unit file. The "install" of uutils cannot replace a file with the contents of a pipe.
+write_unit() {
+  local unit="$1"
+  cat >"${SCRATCH}/unit"
+  # Change: write /etc/systemd/system/${unit}
+  run install -m 644 -- "${SCRATCH}/unit" "/etc/systemd/system/${unit}"
+}
+
 enable_timers() {
   local name="$1" directory="$2" backup_calendar="$3" rehearsal_calendar="$4"
-  # Change: write /etc/systemd/system/${name}@.service
-  run install -m 644 /dev/stdin "/etc/systemd/system/${name}@.service" <<END
+  write_unit "${name}@.service" <<END
 [Unit]
 Description=Control Plane backup job on ${HOST}: %i
 Wants=network-online.target
@@ -93,8 +100,7 @@ END
 # The random delay keeps the servers from all doing this at once.
 write_timer() {
   local name="$1" job="$2" calendar="$3"
-  # Change: write /etc/systemd/system/${name}-${job}.timer
-  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-${job}.timer" <<END
+  write_unit "${name}-${job}.timer" <<END
 [Unit]
 Description=Control Plane backup timer on ${HOST}: ${job}
 

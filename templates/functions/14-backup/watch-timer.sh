@@ -5,8 +5,7 @@ install_watch_timer() {
   # Change: write {/usr/local/lib,/opt,/var/lib}/${name}/{before/watch.sh,run-watch.sh}
   run write_file "${directory}/before/watch.sh" <"${SELF%/*}/watch.sh"
   write_watch_runner "${directory}/run-watch.sh"
-  # Change: write /etc/systemd/system/${name}-watch.{service,timer}
-  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-watch.service" <<END
+  write_unit "${name}-watch.service" <<END
 [Unit]
 Description=Control Plane quorum and backup checks on ${HOST}
 
@@ -15,7 +14,7 @@ Type=oneshot
 ExecStart=/bin/bash ${directory}/run-watch.sh
 TimeoutStartSec=2min
 END
-  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-watch.timer" <<END
+  write_unit "${name}-watch.timer" <<END
 [Unit]
 Description=Control Plane monitoring timer on ${HOST}
 
@@ -41,7 +40,8 @@ watch="${0%/*}/before/watch.sh"
 for directory in /var/lib/prometheus/node-exporter /var/lib/node_exporter{/textfile_collector,}; do
   if [[ ! -d "${directory}" ]]; then continue; fi
   metrics=$(bash "${watch}" --metrics) || { echo "${metrics}" && exit 1; }
-  install -m 644 /dev/stdin "${directory}/plan.new" <<<"${metrics}" && mv -fT "${directory}"/plan.{new,prom}
+  echo "${metrics}" >"${directory}/plan.new" && chmod 644 "${directory}/plan.new" || exit
+  mv -fT "${directory}"/plan.{new,prom}
   exit
 done
 exec bash "${watch}"

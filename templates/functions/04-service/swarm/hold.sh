@@ -6,7 +6,7 @@ hold_service() {
   local settings saved_delay delay mode limits limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  settings=$(get_settings_before_hold "${service}")
+  settings=$(docker_retry service inspect "${service}" | jq_settings_before_hold -r)
   IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
@@ -17,20 +17,6 @@ hold_service() {
   # Docker reads a mount as a CSV record.
   run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
     "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
-}
-
-# Prints the settings that a hold changes, separated by semicolons: the restart delay that an earlier hold has saved,
-# the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the gate opens, and under
-# those limits Swarm would give up on it.
-get_settings_before_hold() {
-  local service="$1"
-  get_service_spec "${service}" '[
-    .Labels["plan.recovery.env"] // "",
-    ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
-    ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
-    (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
-      "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-      "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))] | join(";")'
 }
 
 # Prints nothing unless the service is held.

@@ -5,13 +5,8 @@ set_service_address() {
   local host="$1" service="$2"
   local settings setting
   local -a changes=()
-  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
-    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
-      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
-        | from_entries) as $old
-      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
-      | .PGEDGE_PEER_ADDRESSES //= [$address]
-      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' | jq_readdress_environment -Rnr \
+    --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}")
   if [[ -z "${settings}" ]]; then return 0; fi
   for setting in ${settings}; do changes+=(--env-add "${setting}"); done
   # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}

@@ -42,34 +42,12 @@ restore_database() {
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker_retry network ls --format '{{.Name}}')
   services=$(get_service_names)
-  requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
+  requests=$(jq_build_swarm_requests -r --argjson nodes "${nodes}" --arg stopped "${stopped}" \
+    --rawfile networks <(printf '%s' "${networks}") --rawfile services <(printf '%s' "${services}") <<<"${resources}")
   if [[ -z "${requests}" ]]; then return 0; fi
   while read -r kind name body; do
     create_swarm_object "${kind}" "${name}" <<<"${body}"
   done <<<"${requests}"
-}
-
-# Reads a database's resources, and prints KIND NAME BODY for each missing network and service. A network keeps
-# its subnet, which pg_hba.conf depends on. A service gets its host's new node id and the network's name.
-build_swarm_requests() {
-  local nodes="$1" networks="$2" services="$3" stopped="$4"
-  jq -r --argjson nodes "${nodes}" --arg networks "${networks}" --arg services "${services}" \
-    --arg stopped "${stopped}" '
-    def listed($lines): IN($lines / "\n" | .[]);
-
-    [.["swarm.network"][]? | select(.network_id != "")] as $stored
-    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
-    | ($stored[] | select(.name | listed($networks) | not)
-        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
-          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
-        | "network \(.Name) \(tojson)"),
-      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
-        | select(.Name and (.Name | listed($services) | not))
-        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
-        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
-        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
-        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
-        | "service \(.Name) \(tojson)")'
 }
 
 # Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.

@@ -1,36 +1,5 @@
 # What a backup needs in order to recreate the Control Plane's services in a new Swarm.
 
-# Converts the output of "docker service inspect" to a stack file. It fails for services that use secrets or configs,
-# which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
-render_stack_file() {
-  jq -r --arg stack "${STACK}" '
-    def quote: tojson | split("$") | join("$$");
-    def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
-    def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
-    def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
-    def volume: {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
-      + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
-      | with_entries(select(.value != null));
-    def service: .TaskTemplate.ContainerSpec as $container
-      | if ($container.Secrets + $container.Configs | length) > 0 then error("secrets or configs") else . end
-      | "  \(.Name | ltrimstr($stack + "_") | quote):",
-        (.Labels."com.docker.stack.image" // $container.Image | field("    "; "image")),
-        ($container
-          | (.Command | field("    "; "entrypoint")), (.Args | field("    "; "command")),
-            (.User | field("    "; "user")), (.Dir | field("    "; "working_dir")),
-            (.Hostname | field("    "; "hostname")), (.Labels | own_labels | field("    "; "labels")),
-            (.CapabilityAdd | field("    "; "cap_add")), (.CapabilityDrop | field("    "; "cap_drop")),
-            (.DNSConfig.Nameservers | field("    "; "dns")), (.DNSConfig.Search | field("    "; "dns_search")),
-            ([.Hosts[]? | split(" ") | "\(.[1:][]):\(.[0])"] | list("    "; "extra_hosts")),
-            (.Env | list("    "; "environment")), ([.Mounts[]? | volume] | list("    "; "volumes"))),
-        "    networks: [host]", "    deploy:", "      placement:",
-        (.TaskTemplate.Placement.Constraints // error("no placement") | list("        "; "constraints"));
-    "version: \"3.8\"", "services:", (.[].Spec | service),
-    "networks:", "  host:", "    name: host", "    external: true",
-    ([.[].Spec.TaskTemplate.ContainerSpec.Mounts[]? | select(.Type == "volume") | .Source | values | {(.): {name: .}}]
-      | add | field(""; "volumes"))'
-}
-
 # Prints a stack file for the services that are deployed now. Only a manager can do this.
 export_stack_file() {
   local listing
@@ -38,7 +7,7 @@ export_stack_file() {
   listing=$(docker_once service ls --quiet --filter "label=com.docker.stack.namespace=${STACK}") || return
   if [[ -z "${listing}" ]]; then return 1; fi
   mapfile -t services <<<"${listing}"
-  docker_once service inspect "${services[@]}" | render_stack_file
+  docker_once service inspect "${services[@]}" | jq_render_stack_file -r --arg stack "${STACK}"
 }
 
 # Prints the paths on this host that the container mounts, or that its variables name.
@@ -114,6 +83,8 @@ collect_stack_file() {
     run cp -L -- "${STACK_FILE}" "${target}"
   elif exported=$(export_stack_file 2>/dev/null); then
     printf '%s\n' "${exported}" >"${target}"
+    # An earlier recovery may have left a copy in plan-recovery/, which the next one would prefer to the backup.
+    if [[ -s "${expected}" && "$(<"${expected}")" != "${exported}" ]]; then rewrite_file "${expected}" <"${target}"; fi
   elif [[ -s "${expected}" ]]; then
     run cp -L -- "${expected}" "${target}"
   elif docker_once info --format '{{json .}}' 2>/dev/null \
@@ -149,8 +120,8 @@ require_revivable_swarm() {
 assess_orchestrator_losses() {
   local down="$1" hosts="$2"
   local managers
-  managers=$(jq -c --argjson hosts "${hosts}" '[.Swarm.RemoteManagers[]? as $manager
-    | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${DOCKER_INFO}")
+  managers=$(jq -nc 'input as $hosts | [input.Swarm.RemoteManagers[]? as $manager
+    | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${hosts} ${DOCKER_INFO}")
   if [[ "${managers}" != '[]' ]]; then describe_quorum Swarm | assess_losses "${down}" "${managers}"; fi
 }
 

@@ -1,0 +1,11 @@
+# Reads a service, and prints the settings that a hold changes, separated by semicolons: the restart delay that an
+# earlier hold has saved, the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the
+# gate opens, and under those limits Swarm would give up on it.
+.[0].Spec | [
+  .Labels["plan.recovery.env"] // "",
+  ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
+  ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
+  (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+    "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+    "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))
+] | join(";")

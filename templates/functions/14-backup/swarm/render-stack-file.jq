@@ -1,0 +1,37 @@
+# Converts the output of "docker service inspect" to a stack file for $stack. It fails for services that use secrets or
+# configs, which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
+def quote: tojson | split("$") | join("$$");
+def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
+def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
+def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
+
+# The label has the image of the last deploy, and "docker service update" leaves it as it is. Docker appends a digest
+# to a tag, which an image from "docker load" would not match.
+def image: .Labels."com.docker.stack.image" as $deployed | .TaskTemplate.ContainerSpec.Image
+  | if . == $deployed then . else sub("(?<tag>:[^:/@]+)@.*"; .tag) end;
+
+# The gate of a held service belongs to one recovery.
+def volume: select(.Target != "/plan-recovery")
+  | {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
+    + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
+  | with_entries(select(.value != null));
+
+def service: .TaskTemplate.ContainerSpec as $container
+  | if ($container.Secrets + $container.Configs | length) > 0 then error("secrets or configs") else . end
+  | "  \(.Name | ltrimstr($stack + "_") | quote):",
+    (image | field("    "; "image")),
+    ($container
+      | (.Command | field("    "; "entrypoint")), (.Args | field("    "; "command")),
+        (.User | field("    "; "user")), (.Dir | field("    "; "working_dir")),
+        (.Hostname | field("    "; "hostname")), (.Labels | own_labels | field("    "; "labels")),
+        (.CapabilityAdd | field("    "; "cap_add")), (.CapabilityDrop | field("    "; "cap_drop")),
+        (.DNSConfig.Nameservers | field("    "; "dns")), (.DNSConfig.Search | field("    "; "dns_search")),
+        ([.Hosts[]? | split(" ") | "\(.[1:][]):\(.[0])"] | list("    "; "extra_hosts")),
+        (.Env | list("    "; "environment")), ([.Mounts[]? | volume] | list("    "; "volumes"))),
+    "    networks: [host]", "    deploy:", "      placement:",
+    (.TaskTemplate.Placement.Constraints // error("no placement") | list("        "; "constraints"));
+
+"version: \"3.8\"", "services:", (.[].Spec | service),
+"networks:", "  host:", "    name: host", "    external: true",
+([.[].Spec.TaskTemplate.ContainerSpec.Mounts[]? | select(.Type == "volume") | .Source | values | {(.): {name: .}}]
+  | add | field(""; "volumes"))
