@@ -19,15 +19,21 @@ collect_holds() {
 
 # With an alarm, etcd keeps its leader but rejects writes. Prints the alarm, and the commands that clear NOSPACE.
 collect_alarm() {
-  local response endpoints
+  local response endpoints script
+  local -a lines
   response=$(etcd_http_request "${LIMIT}" "${CLIENT_URL}/health?serializable=true")
   if [[ ! "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then return; fi
   echo "alarm ${BASH_REMATCH[1]}"
   endpoints=$(get_client_urls)
-  printf 'command %s\n' "(cd ${DATA_DIR@Q} && export PATH=${PATH@Q} ETCDCTL_ENDPOINTS=${endpoints@Q}" \
-    '  ETCDCTL_CACERT=certificates/ca.crt ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key' \
-    "  ETCDCTL_USER=\$(jq -r '.etcd_username + \":\" + .etcd_password' generated.config.json)" \
-    '  export ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY ETCDCTL_USER ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT=1h' \
-    "  etcdctl compact --physical \"\$(etcdctl get -w json / | jq .header.revision)\"" \
-    '  etcdctl defrag; etcdctl alarm disarm)'
+  lines=("(cd ${DATA_DIR@Q} && export PATH=${PATH@Q} ETCDCTL_ENDPOINTS=${endpoints@Q}"
+    '  ETCDCTL_CACERT=certificates/ca.crt ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key'
+    "  ETCDCTL_USER=\$(jq -r '.etcd_username + \":\" + .etcd_password' generated.config.json)"
+    '  export ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY ETCDCTL_USER ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT=1h'
+    "  etcdctl compact --physical \"\$(etcdctl get -w json / | jq .header.revision)\""
+    '  etcdctl defrag; etcdctl alarm disarm)')
+  if [[ -n "${SUDO_USER:-}" ]]; then # only root can enter the data directory
+    printf -v script '%s\n' "${lines[@]}"
+    lines=("sudo bash -c ${script@Q}")
+  fi
+  printf 'command %s\n' "${lines[@]}"
 }

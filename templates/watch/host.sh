@@ -169,7 +169,7 @@ check_holds() {
   mapfile -t holds < <(printf '%s' "${listing}")
   add_metric promotion_holds "${#holds[@]}" 'Number of database nodes that a recovery on this host keeps read-only.'
   if ((${#holds[@]} > 0)); then
-    add_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run bash recover.sh on ${HOST}"
+    add_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run sudo bash recover.sh on ${HOST}"
   fi
 }
 

@@ -82,7 +82,7 @@ reset_fakes() {
   ln -s "$(type -P node)" "${WORK}/swarm/"
   echo control-plane:v0.10.0 >"${WORK}/swarm/images"
   cp "${FIXTURES}/services.json" "${WORK}/swarm/"
-  echo '{}' >"${WORK}/swarm/docker-state.json"
+  echo '{}' | tee "${WORK}/swarm/info.json" >"${WORK}/swarm/docker-state.json"
   echo manager >"${WORK}/swarm/role"
   echo 'EC PRIVATE KEY' >"${WORK}/swarm/certificates/swarm-node.key"
   echo '{"version": "v0.10.0"}' >"${WORK}/api/v1/version"

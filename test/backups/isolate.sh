@@ -9,5 +9,6 @@ fi
 ETCD_TOOLS=$(test/tools/tsx test/tools/build.ts)
 WORK=$(mktemp -d)
 export ETCD_TOOLS WORK
+unset SUDO_USER # it changes the commands that scripts print
 trap 'rm -rf --one-file-system -- "${WORK:?}"' EXIT
 unshare --mount --net --pid --fork --kill-child --mount-proc "$@"

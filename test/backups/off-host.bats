@@ -26,7 +26,9 @@ load case
 @test "a failed copy fails the script, and watch.sh reports it" {
   BUNDLE=encrypted
   mount_at "${WORK}/remote" -t tmpfs -o ro remote
-  back_up 1 'Read-only file system'
+  SUDO_USER=admin back_up 1 'Read-only file system'
+  assert_output --partial "with root's SSH key and known hosts (/root/.ssh)"
+  assert_output --partial 'run: sudo ssh backup@backup.example.com true'
   assert [ -f "$(newest)" ]
   run bash "${WORK}/encrypted/before/watch.sh"
   assert_failure
@@ -59,6 +61,23 @@ load case
   rehearse 78 'has no copy that can be read back from store:acme/'
   printf '[store]\ntype = alias\nremote = %s\n' "${WORK}/site" >/root/.config/rclone/rclone.conf
   back_up 1 "${WORK}/site/acme is a directory on this host's own disk"
+}
+
+@test "a bucket key that may only write objects is enough, and the rehearsal says that it could not read the copy" {
+  BUNDLE=proxied
+  overlay /root
+  mkdir -p /root/.config/rclone
+  printf '%s\n' '[store]' 'type = s3' 'provider = Other' 'endpoint = http://127.0.0.1:9000' 'access_key_id = a' \
+    'secret_access_key = b' >/root/.config/rclone/rclone.conf
+  python3 "${FIXTURES}/write-only-bucket.py" 9000 "${BATS_TEST_TMPDIR}" >/dev/null 2>&1 3>&- &
+  SERVER_PID="$!"
+  wait_for_url --no-fail http://127.0.0.1:9000
+  back_up
+  cmp "${BATS_TEST_TMPDIR}"/*.tar "$(newest)"
+  rehearse 0 'WARNING: the copy in store:acme/ is not verified'
+  assert_output --partial "rclone reaches store:acme/ with root's configuration"
+  rm "${DATA}/plan-recovery/off-host-copy"
+  rehearse 78 'has no copy that can be read back from store:acme/'
 }
 
 @test "a directory is off this host only on a network file system, and a remote only at another address" {

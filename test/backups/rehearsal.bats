@@ -94,3 +94,22 @@ fails() {
   done
   rehearse
 }
+
+@test "a new Swarm gets the ports, the address pool and the settings that the backup has recorded" {
+  local options='--advertise-addr 192.168.104.1 --listen-addr 0.0.0.0:12377 --data-path-port 14789'
+  options+=' --default-addr-pool 172.20.0.0/16 --default-addr-pool 172.22.0.0/16 --default-addr-pool-mask-length 26'
+  options+=' --task-history-limit 0 --dispatcher-heartbeat 20000ms'
+  jq -n '{Swarm: {NodeAddr: "10.9.9.9", RemoteManagers: [{NodeID: "node1", Addr: "10.9.9.9:12377"}], Cluster: {
+    DataPathPort: 14789, DefaultAddrPool: ["172.20.0.0/16", "172.22.0.0/16"], SubnetSize: 26, Spec: {
+      Orchestration: {TaskHistoryRetentionLimit: 0}, Dispatcher: {HeartbeatPeriod: 20e9}, Raft: {SnapshotInterval: 10000},
+      CAConfig: {NodeCertExpiry: 7776e12, ExternalCAs: [{}]}}}}}' >"${WORK}/swarm/info.json"
+  rehearse 0 "A new Swarm would get: ${options}"$'\n'
+  assert_output --partial 'set them again afterwards: external CA'
+  cp "$(newest)" "${WORK}/site/backup.tar"
+  stop_control_plane
+  rm -r "${DATA}"
+  echo '{}' >"${WORK}/swarm/info.json"
+  echo inactive >"${WORK}/swarm/role"
+  expect 0 'Done.' 01-prepare-on-host-1.sh --apply --fenced host-2,host-3 --from "${WORK}/site/backup.tar"
+  assert_equal "$(<"${WORK}/swarm/init")" "swarm init ${options}"
+}

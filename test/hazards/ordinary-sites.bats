@@ -71,3 +71,48 @@ setup_file() {
   applied "${script}"
   assert_ran 'etcdctl .*get .*--prefix .*/instances/'
 }
+
+# A router translates host-1's address to 10.0.0.5.
+put_behind_nat() {
+  set_state host/host-1/public-address 192.168.104.1
+  set_state host/host-1/swarm-address 10.0.0.5
+}
+
+@test "a host behind NAT is told how to declare its address, and then recovers" {
+  build_world "${three}"
+  put_behind_nat
+  recover host-1 --yes "${fenced[@]}"
+  assert_refuses 78 'has the address of no host'
+  assert_fix '(NAT): echo ADDRESS | tee -a /etc/plan-nat-addresses'
+  refused_with 78 'the former address of host-1' "${prepare}" --address 10.0.0.5 "${fenced[@]}"
+  assert_fix 'first check that it is another machine. If a router translates 192.168.104.1 to this machine'
+
+  printf '# elastic\n192.168.104.1' >"${WORLD}/disk/host-1/etc/plan-nat-addresses"
+  fault '*192.168.104.1 3000' hang
+  refused 75 'cannot reach itself' "${prepare}"
+  assert_fix 'ip address add 192.168.104.1 dev lo'
+  clear_faults
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  run_function "${prepare}" "SWARM_SETTINGS='{}'; list_new_swarm_options | paste -sd ' '"
+  assert_line '--advertise-addr 192.168.104.1 --listen-addr 10.0.0.5:2377'
+}
+
+@test "under sudo, the commands in advice start with sudo" {
+  build_world "${three}"
+  WORLD_SHELL_ENV=(SUDO_USER=admin)
+  run_function "${prepare}" 'warn "run bash recover.sh, or sudo bash triage.sh (journalctl -e shows it) if Docker is up"
+    die 75 "docker info failed" "docker service ls -q | xargs -r docker service rm; docker node rm --force ID"'
+  assert_line --partial 'run sudo bash recover.sh, or sudo bash triage.sh (sudo journalctl -e shows it) if Docker is up'
+  assert_line --partial 'ERROR: docker info failed'
+  assert_fix 'sudo docker service ls -q | xargs -r sudo docker service rm; sudo docker node rm --force ID'
+}
+
+@test "BusyBox's programs are named, instead of a lock seeming held or the bundle changed" {
+  local bin="${WORLD}/disk/host-1/usr/local/bin"
+  build_world "${three}"
+  install -D /dev/stdin "${bin}/busybox" <<<$'#!/bin/sh\nexit 1'
+  for name in flock realpath sha256sum; do ln -s busybox "${bin}/${name}"; done
+  refused 69 'lack options that this script needs: flock realpath sha256sum' "${prepare}"
+  recover host-1
+  assert_refuses 69 "these programs are BusyBox's"
+}

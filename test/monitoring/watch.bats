@@ -194,7 +194,7 @@ END
   assert_metric promotion_holds 0
   mkdir "${data}/plan-recovery/holds"
   touch "${data}"/plan-recovery/holds/{db1:n1,db2:n3}
-  assert_status_line 2 'read-only \(db1:n1 db2:n3\): run bash recover.sh on host-1'
+  assert_status_line 2 'read-only \(db1:n1 db2:n3\): run sudo bash recover.sh on host-1'
   assert_metric promotion_holds 2
   rm -- "${data}"/plan-recovery/holds/*
   assert_status_line 0 'voters healthy'

@@ -64,3 +64,23 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
   options_for "${create}"
   allowed "${create}" "${OPTIONS_FOR[@]}"
 }
+
+@test "a host joins on the port in the join command, and listens on that port too" {
+  world_before "${enter}"
+  run_function "${enter}" 'SWARM_SETTINGS={} SWARM_TOKEN=token SWARM_MANAGER="${RECOVERY_MANAGER%:*}:12377"
+    build_join_request | jq -r --arg own "${ADDRESS}" "[.ListenAddr, .AdvertiseAddr == \$own, .RemoteAddrs[0][-6:]] | @sh"'
+  assert_line "'0.0.0.0:12377' true ':12377'"
+}
+
+@test "a host that has moved keeps the settings of the Swarm that it leaves, even if it is interrupted" {
+  local moved=(--address 192.168.204.1 --fenced 'host-1,host-2,host-3')
+  build_world "${three}"
+  printf 'services:\n  host-1: {}\n' | install -D /dev/stdin "$(here plan-recovery/stack.yaml)"
+  echo '{"ListenAddr": "192.168.104.1:2377", "DataPathPort": 4790, "DefaultAddressPool": ["172.20.0.0/16"], "SubnetSize": 26}' \
+    >"${WORLD}/disk/host-1/var/lib/docker/swarm/docker-state.json"
+  move_machine host-1
+  fault 'docker swarm init*' fail '1 interrupted' 1
+  fails 1 'command failed' "${prepare}" "${moved[@]}"
+  applied "${prepare}" "${moved[@]}"
+  assert_ran 'swarm init --advertise-addr 192.168.204.1 --data-path-port 4790 --default-addr-pool 172.20.0.0/16 .*-length 26$'
+}

@@ -45,3 +45,15 @@ use_bundle() {
   assert_ended 3
   assert_line --partial 'install-timer-on-host-2.sh: dry run'
 }
+
+@test "the timers of a bundle with another cluster name are pointed out" {
+  local disk="${WORLD}/disk/host-1"
+  use_bundle "${three}"
+  install -D "${GENERATED}/${three}/before/snapshot-on-host-1.sh" -t "${disk}/usr/local/lib/plan-old-host-1/before"
+  install -D /dev/null "${disk}/etc/systemd/system/timers.target.wants/plan-old-host-1-snapshot.timer"
+  WORLD_SHELL_ENV=(SUDO_USER=admin)
+  run on_machine host-1 "${GENERATED}/${three}/set-up.sh" --apply
+  assert_ended 0
+  assert_line --partial 'sudo systemctl disable --now plan-old-host-1-{snapshot,rehearse,watch}.timer'
+  assert_line --partial "start with: sudo bash '${GENERATED}/${three}'/triage.sh"
+}

@@ -1,8 +1,10 @@
 # Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
 start_in_bundle() {
-  local changed
+  local changed command_line
   parse_options "$@"
-  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${SELF##*/} $*"; fi
+  printf -v command_line ' %q' "$0" "$@"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
+  require_no_busybox
   cd -- "${SELF%/*}/"
   if [[ -f SHA256SUMS ]] && ! changed=$(list_changed_files); then
     die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'

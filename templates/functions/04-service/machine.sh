@@ -3,11 +3,19 @@ require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -27,22 +35,24 @@ record_machine_id() {
 }
 
 require_own_address() {
-  local address="${OPTIONS[--address]}"
+  local address="${OPTIONS[--address]}" translation
   if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
-  if ! has_address "${address}"; then
-    die 78 "this machine does not have the address ${address}" 'give one of its own: ip -o address'
+  if ! is_own_address "${address}"; then
+    translation=$(describe_declaring_translation "${address}")
+    die 78 "this machine does not have the address ${address}" "give one of its own (ip -o address). ${translation}"
   fi
 }
 
 # Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
 find_host() {
-  local matches
+  local matches translation
   matches=$(get_hosts_by_machine_id)
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
   HOST="${OPTIONS['--host']:-${matches}}"
   if [[ -z "${matches}" ]]; then
+    translation=$(describe_declaring_translation ADDRESS)
     die 78 'this machine has the address of no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
   elif [[ "${HOST}" == *' '* ]]; then
     die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
   elif ! is_listed "${HOST}" "${matches}"; then
@@ -64,7 +74,10 @@ get_hosts_by_machine_id() {
 get_hosts_by_address() (
   local own host address
   # Debian resolves a machine's own name to 127.0.1.1.
-  own=$(ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }')
+  own=$(
+    list_translated_addresses
+    ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
+  )
   for host in "${HOSTS[@]}"; do
     for address in ${ADDRESSES_OF["${host}"]}; do
       if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &

@@ -223,8 +223,3 @@ extract_snapshot() {
     require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi
 }
-
-fail_rehearsal() {
-  local problem="$1"
-  die 78 "${BACKUP_FILE} ${problem}" "run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
-}

@@ -1,5 +1,13 @@
 # The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
-# host's archive, which is open in ARCHIVE_DIR. A rehearsal sets NEW_MACHINE, and then sees only the archive.
+# host's archive.
+
+# Takes the files that this machine lacks from the archive that is open in a directory.
+use_archive_files() { ARCHIVE_DIR="$1"; }
+
+has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
+
+# From here on, only the archive's files count.
+assume_new_machine() { NEW_MACHINE='yes'; }
 
 is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
 
@@ -19,7 +27,10 @@ locate_file() {
 require_file() {
   local path="$1" user="$2"
   if locate_file "${path}" >/dev/null; then return; fi
-  if is_new_machine_view; then fail_rehearsal "does not contain ${path}, which ${user} needs"; fi
+  if is_new_machine_view; then
+    die 78 "the backup does not contain ${path}, which ${user} needs" \
+      'put the file on this machine or into before.files, take a backup, then run this script again'
+  fi
   die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
 }
 
@@ -36,7 +47,7 @@ require_valid_api_certificates() {
   local paths path file
   paths=$(
     printf '%s\n' "${API_TLS[@]}"
-    if [[ -n "${ARCHIVE_DIR:-}" ]]; then get_recorded '.tlsFiles[]'; fi
+    if has_archive_files; then get_recorded '.tlsFiles[]'; fi
     list_tls_files 2>/dev/null || true # a new machine has no service to ask
   )
   while IFS= read -r path; do
@@ -64,7 +75,7 @@ has_expired_certificate() {
 # Installs the opened archive's files and mounted directories, except for those that this machine has.
 install_archived_files() {
   local paths path
-  if [[ -z "${ARCHIVE_DIR:-}" ]]; then return; fi
+  if ! has_archive_files; then return; fi
   paths=$(find "${ARCHIVE_DIR}/files" -type f -printf '/%P\n' 2>/dev/null) || paths=''
   while IFS= read -r path; do
     if [[ -z "${path}" || -s "${path}" ]]; then continue; fi

@@ -35,7 +35,7 @@ get_target_problem() {
   elif [[ "${target}" != rsync://* ]]; then # a daemon's port on this host may be a tunnel
     address=$(get_address_in "${target}")
   fi
-  if [[ -n "${address}" ]] && has_address "${address}"; then
+  if [[ -n "${address}" ]] && is_own_address "${address}"; then
     echo "${address} is this host"
   elif [[ -z "${directory}" ]]; then
     return
@@ -47,13 +47,28 @@ get_target_problem() {
 }
 
 require_off_host_target() {
-  local program="$1"
-  local problem
+  local program="$1" target="$2"
+  local problem login
   require_commands "${program}"
   problem=$(get_target_problem "$@")
   if [[ -n "${problem}" ]]; then
     die 78 "before.${program} is not an off-host target: ${problem}" \
       'mount the share, or correct the inventory and compile again: a remote target has a colon, as in HOST:PATH'
+  fi
+  login=$(describe_login "${program}" "${target}")
+  if [[ -n "${login}" ]]; then info "${login}"; fi
+}
+
+# Says whose credentials reach a target, because someone who uses sudo would expect their own.
+describe_login() {
+  local program="$1" target="$2"
+  local login="${target%%:*}"
+  if [[ ! "${target}" =~ ^[^/]*: ]]; then
+    return 0
+  elif [[ "${program}" == 'rclone' ]]; then
+    echo "rclone reaches ${target} with root's configuration (/root/.config/rclone/rclone.conf)"
+  elif [[ "${target}" != rsync://* && "${target}" != "${login}"::* ]] || [[ "${login}" == *'['* ]]; then
+    echo "rsync logs in to ${target} with root's SSH key and known hosts (/root/.ssh), without an agent or a passphrase"
   fi
 }
 

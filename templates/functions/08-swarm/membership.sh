@@ -22,6 +22,7 @@ assess_swarm_membership() {
 probe_swarm_membership() {
   local node_state manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
+  printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm, because asking can take 20 s
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   manager=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
   known_managers=$(get_docker_info '.Swarm.RemoteManagers[]?.NodeID')
@@ -45,17 +46,19 @@ is_only_manager() {
 }
 
 has_foreign_swarm_certificate() {
-  local docker_root own_id remote_id
+  local docker_root own_id port remote_id
   docker_root=$(get_docker_info .DockerRootDir)
   own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
-  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER}" </dev/null | get_swarm_id) || true
+  port=$(get_swarm_settings | jq '.managerPort // 2377')
+  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER%:*}:${port}" </dev/null | get_swarm_id) \
+    || true
   [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
 } 2>/dev/null
 
 get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# Given Docker's whole join command, it also takes SWARM_MANAGER from it: the Swarm may use another network than etcd.
+# Given Docker's whole join command, it also takes SWARM_MANAGER from it: the Swarm may use another network or port.
 require_swarm_token() {
   local role="$1"
   local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
@@ -74,18 +77,17 @@ require_swarm_token() {
       "${how}; then add --swarm-token-file FILE here, or - to paste it"
   fi
   SWARM_TOKEN="${BASH_REMATCH[1]}"
-  SWARM_MANAGER="${BASH_REMATCH[3]:-${RECOVERY_MANAGER}}"
+  SWARM_MANAGER="${BASH_REMATCH[3]}"
 }
 
 # This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
 join_swarm() {
-  local address='' # Docker then advertises the address from which it reaches the manager
-  if [[ "${SWARM_MANAGER}" == "${RECOVERY_MANAGER}" ]]; then
-    address=$(get_advertise_address)
+  DOCKER_INFO=$(<"${SCRATCH}/docker-info")
+  load_swarm_settings
+  if [[ -z "${SWARM_MANAGER}" ]]; then
+    SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
   fi
-  jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
-    '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
-    <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
+  build_join_request >"${SCRATCH}/swarm-join"
   # Rarely: this machine is in another Swarm, or has moved
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
     resign_as_manager
@@ -96,8 +98,22 @@ join_swarm() {
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   if [[ -s "${SCRATCH}/output" ]]; then
     die 75 "could not join the Swarm at ${SWARM_MANAGER}: $(<"${SCRATCH}/output")" \
-      'check the token and ports 2377 and 7946, or run docker swarm join yourself; then run this script again'
+      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again"
   fi
+}
+
+# A new machine listens on the same port as the manager.
+build_join_request() {
+  local address='' listen_address port data_path_address
+  # Without an address, Docker advertises the one from which it reaches the manager.
+  if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
+  port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
+  listen_address=$(get_kept_address listenAddress)
+  listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
+  data_path_address=$(get_kept_address dataPathAddress)
+  jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
+    --arg remote "${SWARM_MANAGER}" <<<"${SWARM_TOKEN}" \
+    '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data, RemoteAddrs: [$remote], JoinToken: .}'
 }
 
 # A machine that has moved may have become a manager next to the recovery host again, and its quorum would miss it.

@@ -2,14 +2,17 @@
 assess_swarm() {
   local node_state
   load_docker_info
+  load_swarm_settings
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
     SWARM_ACTION='create'
     require_stack_source 'this machine is not in a Swarm'
+    report_new_swarm_settings
     return
   elif has_stale_swarm_address; then
     SWARM_ACTION='replace'
     require_stack_source 'a Swarm cannot follow this machine to its new address'
+    report_new_swarm_settings
     return
   fi
   require_swarm_manager
@@ -133,16 +136,16 @@ revive_swarm() {
   docker_root=$(get_docker_info .DockerRootDir)
   address=$(get_docker_info .Swarm.NodeAddr)
   if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
-  listing=$(jq -r --arg address "${address}" 'with_entries(select(.value | IN("", 0, "0.0.0.0:2377") | not))
-    | {"--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address), "--listen-addr": .ListenAddr,
-       "--data-path-addr": .DataPathAddr, "--data-path-port": .DataPathPort}
-    | to_entries[] | select(.value) | .key, .value' "${docker_root}/swarm/docker-state.json")
+  listing=$(
+    jq_revival_addresses -r --arg address "${address}" "${docker_root}/swarm/docker-state.json"
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
+  )
   mapfile -t settings <<<"${listing}"
   close_manager_connections "${docker_root}"
   # A revival that timed out may still take effect, and a second one would restart the containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "docker swarm init did not succeed: $(<"${SCRATCH}/output")"
+    warn "the revival did not succeed: $(<"${SCRATCH}/output")"
     is_revived='no'
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
@@ -217,10 +220,16 @@ get_advertise_address() {
       if [[ "${address}" == "${ADDRESS}" ]]; then
         echo "${ip_address}"
       else
-        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+        get_source_address "${ip_address}"
       fi
       return
     done
   done
   die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+# Prints the address from which this machine reaches another.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
 }

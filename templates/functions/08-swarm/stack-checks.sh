@@ -65,7 +65,7 @@ require_mount_sources() {
   while IFS= read -r path; do
     if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
       continue
-    elif [[ -n "${ARCHIVE_DIR:-}" ]] && grep -qxF -- "${path}" <<<"${directories}"; then
+    elif has_archive_files && grep -qxF -- "${path}" <<<"${directories}"; then
       continue
     elif [[ -e "${path}" ]]; then
       warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
@@ -86,7 +86,7 @@ require_planned_environment() {
 
   # A hold sets the etcd mode. Values are not shown, because they may be passwords.
   running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
-  if [[ -z "${ARCHIVE_DIR:-}" || -z "${running}" ]]; then return; fi
+  if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
   if changed=$(grep -vxFf <(printf '%s\n' "${environment}") <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
     warn "the stack file does not set ${changed} as in the Control Plane that was running"
   fi

@@ -21,7 +21,8 @@ find_stack_source() {
   while IFS= read -r backup; do
     if [[ "${backup}" == *.tar ]] && tar -xOf "${backup}" --occurrence stack.yaml >/dev/null 2>&1; then
       open_backup "${backup}" "${SCRATCH}/latest"
-      STACK_SOURCE="${SCRATCH}/latest/stack.yaml" ARCHIVE_DIR="${ARCHIVE_DIR:-${SCRATCH}/latest}"
+      STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
+      if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi
       return
     fi
   done <<<"${backups}"
@@ -32,7 +33,8 @@ get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.
 # Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that none
 # starts before its data is in place.
 create_swarm() {
-  local node_state address node stack_file
+  local node_state listing node stack_file
+  local -a options
   stack_file=$(get_stack_file)
   pull_missing_image
   install_archived_files
@@ -43,9 +45,10 @@ create_swarm() {
   load_docker_info # this machine may have just left a Swarm
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
-    address=$(get_advertise_address)
-    # Irreversible: docker swarm init --advertise-addr <address>
-    run docker_once swarm init --advertise-addr "${address}"
+    listing=$(list_new_swarm_options)
+    mapfile -t options <<<"${listing}"
+    # Irreversible: docker swarm init --advertise-addr <address> ... (with the ports and settings of the old Swarm)
+    run docker_once swarm init "${options[@]}"
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info

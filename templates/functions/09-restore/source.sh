@@ -116,7 +116,8 @@ load_backup() {
     die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
-    CREDENTIALS_DIR="${directory}" ARCHIVE_DIR="${directory}"
+    CREDENTIALS_DIR="${directory}"
+    use_archive_files "${directory}"
   elif [[ ! -e generated.config.json ]]; then
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
       "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"

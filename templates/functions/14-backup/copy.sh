@@ -58,7 +58,22 @@ try_copy() {
     run rm -f -- plan-recovery/off-host-copy # earlier releases counted such copies
     return 1
   fi
-  try_transfer "$@"
+  if ! try_transfer "$@"; then
+    explain_failed_copy "${program}" "${target}"
+    return 1
+  fi
+}
+
+explain_failed_copy() {
+  local program="$1" target="$2"
+  local login server
+  login=$(describe_login "${program}" "${target}")
+  if [[ -n "${login}" ]]; then info "${login}"; fi
+  if [[ -n "${login}" && "${program}" == 'rsync' ]]; then
+    server=$(get_address_in "${target}")
+    if [[ "${target%%:*}" == *@* ]]; then server="${target%%@*}@${server}"; fi
+    info "To test that login, and to accept the server's host key, run: ssh ${server} true"
+  fi
 }
 
 # Copies a file into a directory with rsync or rclone. Either of them may be remote.
@@ -69,13 +84,27 @@ try_transfer() {
     run with_timeout "${DEADLINE_TRANSFER}" rsync --perms --times --timeout 600 --rsh 'ssh -oBatchMode=yes' \
       -- "${file}" "${directory}" || status="$?"
   else
-    run call_rclone "${DEADLINE_TRANSFER}" "${proxy}" copy -- "${file}" "${directory}" || status="$?"
+    run copy_with_rclone "${proxy}" "${file}" "${directory}" || status="$?"
   fi
   if ((status != 0)); then
     output=$(tail -n 5 -- "${SCRATCH}/output")
     info "${program} exited with status ${status}: ${output:-timed out}"
     return 1
   fi
+}
+
+# A bucket's key may be allowed only to write objects, so rclone is kept from listing, reading and creating anything
+# unless the upload fails. The server still verifies its checksum. Old releases ignore variables, but reject flags.
+copy_with_rclone() {
+  local proxy="$1" file="$2" directory="$3"
+  local status=0 timed_out=124
+  if [[ "${file}" == /* ]]; then
+    RCLONE_NO_CHECK_DEST=true RCLONE_S3_NO_HEAD=true RCLONE_S3_NO_CHECK_BUCKET=true RCLONE_GCS_NO_CHECK_BUCKET=true \
+      RCLONE_AZUREBLOB_NO_CHECK_CONTAINER=true \
+      call_rclone "${DEADLINE_TRANSFER}" "${proxy}" copy -- "${file}" "${directory}" || status="$?"
+    if ((status == 0 || status == timed_out)); then return "${status}"; fi
+  fi
+  call_rclone "${DEADLINE_TRANSFER}" "${proxy}" copy -- "${file}" "${directory}"
 }
 
 # Fetches the copy of BACKUP_FILE from a target, and compares it with what was sent. The suffix is .age, or empty.
@@ -86,11 +115,21 @@ verify_off_host_copy() {
   remove_rehearsal_data
   run mkdir -p -- "${fetched}"
   # Change: ${program} ... ${target}<backup> ${RUN_DIR}/copy/
-  if ! try_transfer "${program}" "${target}${name}" "${fetched}/" "${proxy}" || [[ ! -e "${fetched}/${name}" ]]; then
+  if ! try_transfer "${program}" "${target}${name}" "${fetched}/" "${proxy}" && is_write_only_target "${name}"; then
+    warn "the copy in ${target} is not verified: the target accepted it, but does not let this host read. Fetch ${name} with another key now and then"
+  elif [[ ! -e "${fetched}/${name}" ]]; then
     fail_rehearsal "has no copy that can be read back from ${target}"
   elif ! cmp -s -- "${sent}" "${fetched}/${name}"; then
     fail_rehearsal "differs from its copy in ${target}"
   fi
+}
+
+# Succeeds if this very file was copied, and the transfer that has just failed was denied. Neither rclone nor rrsync
+# has an exit status for that.
+is_write_only_target() {
+  local name="$1"
+  grep -qsxF -- "file ${name}" plan-recovery/off-host-copy \
+    && grep -qE 'AccessDenied|Forbidden|Error 403|AuthorizationPermissionMismatch|write.only' -- "${SCRATCH}/output"
 }
 
 # Hosts hold no private key, so only an operator can show that it still exists.

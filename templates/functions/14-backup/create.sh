@@ -187,8 +187,12 @@ record_backup() {
 
 require_complete_backup() {
   local missing="$1"
+  local backup_command
   if [[ -n "${missing}" ]]; then
+    backup_command=$(get_backup_command)
     die 1 "${BACKUP_FILE} is incomplete. Missing: ${missing}" \
-      "supply what is missing or correct the inventory, then run: bash before/snapshot-on-${HOST}.sh --apply"
+      "supply what is missing or correct the inventory, then run: ${backup_command}"
   fi
 }
+
+get_backup_command() { printf 'bash %q --apply\n' "${SELF%/*}/snapshot-on-${HOST}.sh"; }

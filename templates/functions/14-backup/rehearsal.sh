@@ -19,6 +19,13 @@ end_rehearsal() {
     "seconds ${RESTORE_SECONDS}" | run write_file plan-recovery/rehearsal
 }
 
+fail_rehearsal() {
+  local problem="$1"
+  local backup_command
+  backup_command=$(get_backup_command)
+  die 78 "${BACKUP_FILE} ${problem}" "run ${backup_command}, then run this script again"
+}
+
 remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapshot.db"; }
 
 require_known_voters() {
@@ -55,7 +62,8 @@ verify_rehearsed_backup() {
   run renice -n 10 -p "$$" || true
   run ionice -c 3 -p "$$" || true
   LIVE_REVISION=$(get_current_revision)
-  SOURCE='backup' CREDENTIALS_DIR='' NEW_MACHINE='yes'
+  SOURCE='backup' CREDENTIALS_DIR=''
+  assume_new_machine
   load_backup
   if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
   for voter in ${BACKUP_VOTERS}; do

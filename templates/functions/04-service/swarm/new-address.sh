@@ -24,7 +24,7 @@ has_stale_swarm_address() {
       || return 1
     if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
   fi
-  is_ip_address "${address}" && ! has_address "${address}"
+  is_ip_address "${address}" && ! is_own_address "${address}"
 } 2>/dev/null
 
 leave_swarm() {

@@ -32,18 +32,21 @@ list_service_files() {
   list_tls_files
 }
 
-# Prints the image, the variables and the mounted directories of the Control Plane's container, as JSON.
+# Prints the image, the variables and the mounted directories of the Control Plane's container, and the settings of
+# the Swarm, as JSON.
 describe_service() {
-  local container paths path docker_version
+  local container paths path docker_version swarm DOCKER_INFO
   local -a directories=()
   container=$(inspect_own_container 2>/dev/null) || container='{}'
-  docker_version=$(docker_once info --format '{{json .}}' 2>/dev/null | jq -r '.ServerVersion // ""') || true
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
+  docker_version=$(get_docker_info .ServerVersion)
+  swarm=$(get_swarm_settings)
   paths=$(jq -r '.Mounts[]? | select(.Type != "volume" and .Destination != "/plan-recovery").Source' <<<"${container}")
   while IFS= read -r path; do
     if ! is_responding "${path}" || [[ -d "${path}" ]]; then directories+=("${path}"); fi
   done <<<"${paths}"
-  jq --arg docker "${docker_version}" \
-    '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}}' \
+  jq --arg docker "${docker_version}" --argjson swarm "${swarm}" \
+    '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}, $swarm}' \
     --args "${directories[@]}" <<<"${container}"
 }
 
@@ -97,13 +100,16 @@ collect_stack_file() {
 
 require_service_in_backup() {
   local directory="$1"
-  local expected
+  local expected backup_command
   expected=$(get_stack_file)
+  backup_command=$(get_backup_command)
   if [[ ! -s "${directory}/stack.yaml" ]]; then
     die 78 "${BACKUP_FILE} has no stack file, which a new Swarm would need" \
-      "copy yours to ${expected}, run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
+      "copy yours to ${expected}, run ${backup_command}, then run this script again"
   fi
   require_deployable_stack "${directory}/stack.yaml"
+  SWARM_SETTINGS=$(get_recorded '.swarm // {}')
+  report_new_swarm_settings
 }
 
 # A worker revives nothing: it would create a new Swarm from the stack file.

@@ -1,0 +1,9 @@
+# Reads this node's docker-state.json, and prints the options that keep its addresses in a revival, one word per line.
+# A node that has recorded none advertises $address.
+with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
+| {
+  "--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address),
+  "--listen-addr": .ListenAddr,
+  "--data-path-addr": .DataPathAddr
+}
+| to_entries[] | select(.value) | .key, .value

@@ -1,0 +1,88 @@
+# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+
+# Prints the settings that Docker knows now, as JSON.
+get_swarm_settings() {
+  local docker_root state
+  docker_root=$(get_docker_info .DockerRootDir)
+  state=$(jq -c objects "${docker_root}/swarm/docker-state.json" 2>/dev/null) || state=''
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# Sets SWARM_SETTINGS. From the least to the most trusted, they come from this host's newest archive, the backup that is
+# being restored, the Swarm that this recovery has left, and Docker.
+load_swarm_settings() {
+  SWARM_SETTINGS=$(
+    {
+      get_archived_swarm_settings
+      get_recorded .swarm
+      cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings" 2>/dev/null || true
+      get_swarm_settings
+    } | jq -sc add
+  )
+}
+
+get_archived_swarm_settings() {
+  local archive
+  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  archive=$(list_archives | sed -n 1p)
+  if [[ -z "${archive}" ]]; then return 0; fi
+  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
+} 2>/dev/null
+
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# Docker forgets the settings when it leaves, and this script may be interrupted before it has created the new Swarm.
+abandon_swarm() {
+  run write_file "${RUN_DIR}/swarm-settings" <<<"${SWARM_SETTINGS}"
+  leave_swarm
+}
+
+# Prints one of the addresses in the settings, unless it belongs to a lost machine or a former network.
+get_kept_address() {
+  local name="$1"
+  local address
+  address=$(get_swarm_setting ".${name}")
+  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
+    echo "${address}"
+  fi
+}
+
+# Prints the options of "docker swarm init" for a new Swarm, one word per line.
+list_new_swarm_options() {
+  local address listen_address data_path_address port listen_port
+  address=$(get_kept_address advertiseAddress)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  listen_address=$(get_kept_address listenAddress)
+  # Behind NAT, Docker refuses to choose among several interfaces.
+  if [[ -z "${listen_address}" ]] && ! has_address "${address}"; then
+    listen_address=$(get_source_address "${address}")
+  fi
+  data_path_address=$(get_kept_address dataPathAddress)
+  port=$(get_swarm_setting '.managerPort // 2377')
+  listen_port=$(get_swarm_setting ".listenPort // ${port}")
+
+  if ((port != listen_port)); then address=$(join_host_port "${address}" "${port}"); fi
+  printf '%s\n' --advertise-addr "${address}"
+  if [[ -n "${listen_address}" ]] || ((listen_port != 2377)); then
+    echo --listen-addr
+    join_host_port "${listen_address:-0.0.0.0}" "${listen_port}"
+  fi
+  if [[ -n "${data_path_address}" ]]; then printf '%s\n' --data-path-addr "${data_path_address}"; fi
+  jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
+}
+
+join_host_port() {
+  local address="$1" port="$2"
+  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
+}
+
+report_new_swarm_settings() {
+  local options lost
+  options=$(list_new_swarm_options)
+  info "A new Swarm would get: ${options//$'\n'/ }"
+  lost=$(get_swarm_setting '.notKept | values | join(", ")')
+  if [[ -n "${lost}" ]]; then warn "a new Swarm does not keep these settings, so set them again afterwards: ${lost}"; fi
+}
