@@ -61,6 +61,8 @@ export function createCluster() {
     progress: {} as Record<string, Record<string, number>>,
     /** What instances answer to verification, if not what a healthy one does. */
     postgres: {} as Record<string, Answers | null>,
+    /** Answers every query instead, from a real Postgres. */
+    forwardQuery: null as ((args: readonly string[]) => string | undefined) | null,
     /** For each node, the time of the last commit that it has applied, if that is recent enough to be found. */
     lastApplied: {} as Record<string, string>,
     lastCommit: '2029-12-31 23:58:07+00',
@@ -144,6 +146,7 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
   cluster.commands.push(`${tool} ${command}`);
   if (cluster.failingCommand !== null && command.includes(cluster.failingCommand)) return undefined;
   if (tool === 'etcdctl') return runEtcdctl(cluster, command, args.at(-1) ?? '', argv.at(-1) ?? '');
+  if (cluster.forwardQuery && args.includes('psql')) return cluster.forwardQuery(args);
   const answer = answerQuery(cluster, command);
   if (answer !== undefined) {
     cluster.docker['service logs'] = JSON.stringify(answer);
@@ -167,12 +170,14 @@ function runEtcdctl(cluster: Cluster, command: string, key: string, input: strin
   if (command.includes('member remove'))
     cluster.members = cluster.members.filter((line) => !line.startsWith(key));
   if (command.includes('member')) return cluster.members.join('\n');
-  if (command.includes(' put ')) etcd.set(key, input);
+  const [, keyWithValue] = / put (\S+) /u.exec(command) ?? [];
+  if (keyWithValue !== undefined) etcd.set(keyWithValue, key);
+  else if (command.includes(' put ')) etcd.set(key, input);
   if (command.includes(' del ')) etcd.delete(key);
   if (command.includes('--keys-only plan-recovery/')) {
     return [...etcd.keys()].filter((name) => name.startsWith(key)).join('\n\n');
   }
-  if (command.includes('-w json --prefix /patroni/')) {
+  if (/-w json --prefix (\/patroni|plan-recovery)\//u.test(command)) {
     const below = [...etcd].filter(([name]) => name.startsWith(key));
     return JSON.stringify({
       kvs: below.map(([name, value]) => ({ key: btoa(name), value: btoa(value) })),

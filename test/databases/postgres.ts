@@ -8,6 +8,8 @@ const position = 50_331_648;
 export interface Answers {
   readonly state?: object;
   readonly spock?: object | null;
+  /** Its progress before and after the sync events. */
+  readonly progress?: object;
   readonly received?: object;
   readonly syncEvent?: () => number;
   readonly hasCommits?: boolean | null;
@@ -20,7 +22,9 @@ export function answerQuery(
   command: string,
 ): unknown {
   const database = samples[0] ?? current;
-  const hasSentEvents = commands.some((earlier) => earlier.includes('spock.sync_event'));
+  const lastOf = (word: string) => commands.findLastIndex((earlier) => earlier.includes(word));
+  const isVerifying = lastOf('has_large_objects') >= 0;
+  const hasSentEvents = lastOf('spock.sync_event') > lastOf('has_large_objects');
   const id = /host=postgres-([\w-]+)/u.exec(command)?.[1] ?? '';
   const instance = database.instances.find((each) => each.id === id);
   const given = postgres[id];
@@ -38,19 +42,36 @@ export function answerQuery(
       is_archiving: true,
       ...answers.state,
     }),
-    'spock.tables': () =>
+    has_large_objects: () =>
       answers.spock === null
         ? null
         : {
-            tables: [{ name: 'public.t', set: 'default' }],
-            subscriptions: perNode({ slot: 'spk' }),
+            node: instance?.node_name,
+            system: id,
+            sets: { default: [true, true, true, true] },
+            tables: { 'public.t': [{ set: 'default' }] },
+            subscriptions: perNode({
+              name: 'sub',
+              slot: 'spk',
+              sets: ['default'],
+              is_enabled: true,
+            }),
+            syncing: [],
             slots: ['spk'],
-            progress,
+            sequences: {},
+            views: [],
+            extensions: [],
             ...answers.spock,
           },
+    'spock.exception_log': () => [],
     'spock.sync_event': answers.syncEvent ?? (() => position),
     // The removal of a host asks this too.
-    ...(hasSentEvents && { 'spock.progress': () => ({ ...progress, ...answers.received }) }),
+    ...(isVerifying && {
+      'spock.progress': () => ({
+        ...progress,
+        ...(hasSentEvents ? answers.received : answers.progress),
+      }),
+    }),
     jsonb_each_text: () => ('hasCommits' in answers ? answers.hasCommits : true),
     pg_switch_wal: () => (answers.isArchived === null ? null : '000000010000000000000003'),
     pg_ls_archive_statusdir: () => answers.isArchived ?? true,

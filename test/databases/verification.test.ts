@@ -59,8 +59,8 @@ test('a busy node passes once it is past the first sync event', async () => {
 
 test.each<[string, Answers]>([
   ['n1 has no slot spk', { spock: { slots: [] } }],
-  ['n1 does not replicate public.t (default)', { spock: { tables: [] } }],
-  ['n1 is ahead of the WAL of n2', { spock: { progress: { n2: { lsn: 9e9 } } } }],
+  ['n1 does not replicate public.t (default)', { spock: { tables: { 'public.t': [] } } }],
+  ['n1 is ahead of the WAL of n2', { progress: { n2: { lsn: 9e9 } } }],
   ['has commits that its primary', { hasCommits: false }],
 ])('still asks for a repair after this is fixed: %s', async (problem, answers) => {
   const { cluster, verify, findId } = await startWith('healthy-with-replicas');

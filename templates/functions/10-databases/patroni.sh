@@ -27,23 +27,15 @@ get_keys_below() {
 #   leader      the name in Patroni's leader key, or null
 #   timeline    the highest that Patroni knows of
 #   position    the last WAL position that a primary published
+#   is_paused, is_strictly_synchronous   Patroni's settings
+#   synchronous   with synchronous_mode, the instances that have every acknowledged commit
 #   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
 get_replicated_nodes() {
   local instances keys hold
   hold=$(get_hold_name)
   instances=$(get_instances) || return
   keys=$(get_keys_below /patroni/) || return
-  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
-    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
-      | {$scope, $id, timeline: .value.timeline?}] as $members
-    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
-      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
-    | ($members | map(select(.scope == $scope))) as $registered
-    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
-      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
-      position: ($keys["\($scope)/status"].optime? // null),
-      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
-    <<<"${instances} ${keys}"
+  jq_list_replicated_nodes -nc --arg hold "${hold}" <<<"${instances} ${keys}"
 }
 
 # Prints the directory that holds an instance's pgdata/ on its host.

@@ -1,42 +1,11 @@
 # Asks a Postgres instance what it holds.
 
-# Prints SQL that returns the state of an instance:
-#   is_primary, timeline, position   where it is in its WAL
-#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
-#   is_replaying it has WAL left to apply, so it may hold more than it shows
-#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
-#   replicas     the instances that stream from it
-get_state_query() {
-  echo "WITH xids AS (
-      SELECT n, (n % 4294967296)::text AS id
-      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-        generate_series(next - 100000, next - 1) AS n
-      WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
-    commits AS (
-      SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
-    latest AS (
-      (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
-    SELECT jsonb_build_object(
-      'is_primary', NOT pg_is_in_recovery(),
-      'timeline', timeline,
-      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
-      'history', encode(sha256(pg_read_binary_file(
-        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
-      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
-        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
-      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
-      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
-      'has_spock', EXISTS (SELECT FROM pg_extension WHERE extname = 'spock'),
-      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
-    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline"
-}
-
-# Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
+# Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local answer error_file="${SCRATCH}/error.${instance}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
-    && jq -nc input <<<"${answer}" 2>/dev/null; then
+    && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
     return 0
   fi
   debug "could not query ${instance}: $(<"${error_file}")"
@@ -46,7 +15,7 @@ ask_instance() {
 get_instance_state() {
   local database="$1" instance="$2" database_name="$3"
   local sql
-  sql=$(get_state_query)
+  sql=$(sql_instance_state)
   ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
 }
 
@@ -54,11 +23,30 @@ get_instance_state() {
 # Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
 probe_commits() {
   local database="$1" instance="$2" commits="$3"
+  local sql
   if [[ "${commits}" == 'null' ]]; then
     echo null
     return
   fi
-  ask_instance "${database}" "${instance}" postgres "SELECT to_jsonb(bool_and(
-      extract(epoch FROM pg_xact_commit_timestamp(key::xid))::text IS NOT DISTINCT FROM value))
-    FROM jsonb_each_text('${commits}')"
+  sql=$(sql_has_commits commits="${commits}")
+  ask_instance "${database}" "${instance}" postgres "${sql}"
+}
+
+# Waits until a subscriber has applied all that a provider has committed so far, or fails. `from` and `to` are their primaries.
+catch_up() {
+  local database="$1" database_name="$2" provider="$3" from="$4" to="$5"
+  local sql position
+  sql=$(sql_sync_event)
+  # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data)
+  position=$(ask_instance "${database}" "${from}" "${database_name}" "${sql}")
+  [[ "${position}" != 'null' ]] && poll_until "${DEADLINE_FRESH}" "${to} to catch up with ${provider}" true \
+    probe_received "${database}" "${to}" "${database_name}" "${provider}" "${position}"
+}
+
+probe_received() {
+  local database="$1" instance="$2" database_name="$3" provider="$4" position="$5"
+  local sql
+  sql=$(sql_progress)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+    | jq --arg provider "${provider}" --argjson position "${position}" '.[$provider].lsn >= $position'
 }

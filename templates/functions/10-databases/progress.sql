@@ -1,17 +1,21 @@
 -- What a node has received from each provider, as {PROVIDER: {...}}:
---   lsn            the position in the provider's WAL. Spock 6 has renamed its column
+--   slot           its slot on the provider
+--   lsn            the position in the provider's WAL at which its subscription would resume. spock.progress does not
+--                  tell: it keeps the position of a node that has since been replaced
 --   committed_at   the last commit according to spock.progress, which can miss the final second
 --   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
+--   received_until the same, or else a time by which it has received everything
 WITH applied AS (
-  SELECT c.roident, max(c.timestamp) AS at
-  FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-    generate_series(greatest(next - 100000, 3), next) AS id,
-    pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-  WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
+    SELECT c.roident, max(c.timestamp) AS at
+    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+      generate_series(greatest(next - 100000, 3), next) AS id,
+      pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+    WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
 SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
-  'lsn', greatest(coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn, o.remote_lsn)
-    - '0/0',
-  'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text))
+  'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
+  'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
+  'received_until', coalesce(extract(epoch FROM coalesce(a.at,
+    greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
 FROM spock.subscription s
 JOIN spock.node n ON n.node_id = s.sub_origin
 LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin

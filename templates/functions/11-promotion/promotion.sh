@@ -2,11 +2,16 @@
 
 # Readmits this host's instances, and releases every hold that can be released now. Explains the others.
 release_promotion_holds() {
-  local scopes scope verdict outcome deadline
   HELD_NODES=()
   # Rarely: a rollback has stopped instances
   resume_stopped_instances
   readmit_instances
+  release_holds
+  finish_promotions
+}
+
+release_holds() {
+  local scopes scope verdict outcome deadline
   scopes=$(list_recorded_holds)
   if [[ -z "${scopes}" ]]; then return 0; fi
   KEY_ROOT=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable # saves a login for each later read
@@ -24,14 +29,16 @@ release_promotion_holds() {
   done
 }
 
-# Prints the held nodes, and the instances on this host that are waiting to be readmitted.
+# Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
 list_promotion_work() {
   list_recorded_holds
+  list_due_promotions
   get_quarantined_instances | jq -r --arg host "${HOST}" 'select(.host == $host).id'
 }
 
 # Prints the held node with one of these outcomes:
 #   released     it is no longer held, or no longer exists
+#   paused       its Patroni is in maintenance mode
 #   starting     the instances in `missing` should answer soon
 #   absent       those in `missing` are not running
 #   diverged     no instance has the commits of all the others; `outdated` lists those that `winner` lacks
@@ -66,31 +73,10 @@ survey_instances() {
     | jq -nc --argjson node "${node}" '$node.instances[] | . + input | if .state.is_replaying then .state = null else . end'
 }
 
-# Reads the surveyed instances, and adds them to the node: `answered`, most advanced first, and `silent`. If it has to
-# wait for some, it sets the outcome and `missing`. It does not wait for an instance that is not running if:
-#   its disk is lost for good
-#   the operator has named the database or an instance in --promote
-#   it is fenced, etcd was current, and a surviving instance has all that the primary had published
 find_missing_instances() {
   local node="$1"
-  jq -sc --argjson node "${node}" --arg gone "${GONE_HOSTS},${OPTIONS[--also]:-}" \
-    --arg named "${OPTIONS[--promote]:-}" '
-    def is_named: IN($named / "," | .[]);
-    def is_fenced: IN(.host; $node.fenced[]);
-
-    (map(select(.state)) | sort_by(.state | [.timeline, .position]) | reverse) as $answered
-    | ($answered | map(.id | select(is_named))[0]) as $chosen
-    | any($node.database, .[].id; is_named) as $is_forced
-    | ($node.position and any($answered[]; (is_fenced | not) and .state.position >= $node.position)) as $is_failover
-    | (. - $answered) as $silent
-    | ($silent | map(select(.is_expected and $chosen == null))) as $starting
-    | ($silent | map(select(.is_expected or $is_forced or IN(.host; $gone / "," | .[]) | not))) as $absent
-    | $node + {$answered, $silent, $chosen}
-    + if any($absent[]; is_fenced | not) then {outcome: "absent", missing: $absent}
-      elif $starting != [] then {outcome: "starting", missing: $starting}
-      elif $answered == [] then {outcome: "absent", missing: $silent}
-      elif $absent != [] and ($is_failover | not) then {outcome: "absent", missing: $absent}
-      else {} end'
+  jq_find_missing_instances -sc --argjson node "${node}" --arg gone "${GONE_HOSTS},${OPTIONS[--also]:-}" \
+    --arg named "${OPTIONS[--promote]:-}"
 }
 
 # Finds the first instance that has the commits of all the others, or takes the one that the operator has named.
@@ -100,10 +86,7 @@ choose_winner() {
   candidates=$(jq -r '.chosen // .answered[].id' <<<"${node}")
   for candidate in ${candidates}; do
     outdated=$(list_instances_ahead_of "${node}" "${candidate}")
-    jq -c --arg id "${candidate}" --arg outdated "${outdated}" '.winner = (.answered[] | select(.id == $id))
-      | .outdated = [(.answered[] | select(IN(.id; $outdated / "\n" | .[]))), (.silent[] | select(.is_registered))]
-      | .left_out = .silent - .outdated
-      | .outcome = if .outdated == [] or .chosen then "promote" else "diverged" end' <<<"${node}"
+    jq_assess_candidate -c --arg id "${candidate}" --arg outdated "${outdated}" <<<"${node}"
   done | jq -sc 'first(.[] | select(.outcome == "promote")) // first'
 }
 
@@ -157,9 +140,20 @@ promote_winner() {
     HELD_NODES+=("${scope}")
     return
   fi
+  if ! park_slots "${scope}" "${winner}"; then
+    if ! is_listed "${winner}" "${OPTIONS[--promote]:-}"; then
+      warn "${winner} is not promoted, because its Spock slots could not be checked: plan-recovery/log says why. Run \
+bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${winner}"
+      HELD_NODES+=("${scope}")
+      return
+    fi
+    note_missing_rows "${scope%%:*}" "${winner}-unchecked" "the other nodes may have skipped rows of ${winner}"
+  fi
   instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
   hand_over_leader_key "${scope}" "${winner}"
+  # Before any replica is copied from it, and before the next node is waited for.
+  if is_read_only_until_promoted "${scope}"; then open_promoted_node "${scope}"; fi
   readmit_instances
 }
 
@@ -167,33 +161,6 @@ promote_winner() {
 report_hold() {
   local verdict="$1"
   local lines line
-  lines=$(jq -r --arg recovery_host "${RECOVERY_HOST}" '
-    def names: map("\(.id) on \(.host)") | join(", ");
-    def hosts: map(.host) | unique | join(",");
-    def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
-      + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
-    def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
-
-    if .outcome == "promote" then
-      "Promoting \(.winner | describe)",
-      (.left_out + .outdated | select(. != []) | "Data loss: \(describe_loss)")
-    elif .outcome == "diverged" then
-      "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
-      "  \(.answered[] | describe)",
-      "Choose one, for example: bash recover.sh --promote \(.winner.id)",
-      "  \(.outdated | describe_loss)"
-    elif .outcome == "starting" then
-      "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
-      "  Once it runs, run bash recover.sh on its host",
-      (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
-        "  \(.missing | describe_loss)")
-    else
-      "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
-      "  Start it, and run bash recover.sh on its host",
-      (.missing | map(select(.host != $recovery_host)) | select(. != [])
-        | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
-      (select(.missing != .silent or .answered != [])
-        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
-    end' <<<"${verdict}")
+  lines=$(jq_describe_hold -r --arg recovery_host "${RECOVERY_HOST}" <<<"${verdict}")
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }

@@ -64,7 +64,7 @@ get_quarantined_instances() {
   local records
   records=$(get_keys_below plan-recovery/quarantine/) || return
   if [[ "${records}" == '{}' ]]; then return 0; fi
-  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+  { echo "${records}" && get_instances; } | jq -c '. as $records | input[] | $records[.id] as $record
     | select($record and $record.created_at == .created_at) | . + $record'
 }
 
@@ -136,16 +136,21 @@ format_lsn() {
   printf '%X/%X\n' "$((position >> 32))" "$((position & 0xFFFFFFFF))"
 }
 
-# The note waits in etcd until verification on the recovery host lists it.
 set_aside_instance() {
   local database="$1" instance="$2" directory="$3"
   local target note
   target="${directory}/pgdata.set-aside-$(date +%s)"
   note="${instance} may have had commits that its primary lacks: its data is in ${target} on ${HOST}"
-  # Change: etcdctl put plan-recovery/repairs/<instance> ...
-  run etcdctl_timed put "plan-recovery/repairs/${database}/${instance}" "${note}"
+  note_missing_rows "${database}" "${instance}" "${note}"
   # Change: mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>
   run mv -T -- "${directory}/pgdata" "${target}"
   run sync -- "${directory}"
+}
+
+# The note waits in etcd until verification on the recovery host lists it.
+note_missing_rows() {
+  local database="$1" subject="$2" note="$3"
+  # Change: etcdctl put plan-recovery/repairs/<instance> ...
+  run etcdctl_timed put "plan-recovery/repairs/${database}/${subject}" "${note}"
   warn "${note}"
 }

@@ -16,10 +16,7 @@ select_outdated_instances() {
       current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null 3>&2) || current=''
     fi
     hold=$(get_hold_name)
-    OUTDATED=$(jq -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" '
-      . as $current | $restored[] as $before | ($current | map(select(.scope == $before.scope))[0]) as $now
-      | select($now.leader == null or ($now.leader | IN($hold, $before.leader) | not))
-      | ($now // $before).instances[] | select(.id != $now.leader) | "\(.scope) \(.id) \(.host)"' <<<"${current}")
+    OUTDATED=$(jq_list_outdated_instances -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" <<<"${current}")
   fi
 }
 

@@ -232,7 +232,7 @@ rebuild_database() {
 
 add_database_hosts() {
   local database="$1"
-  local directory hosts voters base_file added
+  local directory hosts voters base_file added nodes node
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/added-hosts")
   voters=$(get_voters)
@@ -250,6 +250,8 @@ add_database_hosts() {
   # Without force_update, instances whose spec is unchanged keep their old list of etcd members.
   # Change: POST ${RECOVERY_API}/v1/databases/${database}?force_update=true
   update_database "${database}" addition force_update=true
+  nodes=$(jq -r '.spec.nodes[] | select(.source_node).name' "${directory}/addition.json")
+  for node in ${nodes}; do complete_node "${database}" "${node}"; done
   report_reset_services "${database}" "${hosts}"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVES}" \

@@ -19,12 +19,13 @@ build_database_report() {
   if [[ -n "${rows}" ]]; then
     voters=$(get_voters)
     remote_notes=$(get_keys_below plan-recovery/repairs/)
+    rows=$({ get_keys_below plan-recovery/promotions/ && echo "${rows}"; } | jq_add_unfinished_promotions -nc)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
       follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
         || die_etcd_unreadable
-      row=$(jq -c --argjson notes "${remote_notes}" \
-        '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
+      row=$(jq -c '.id as $id | .new_repairs += [input | to_entries[] | select(.key | startswith("\($id)/")).value]' \
+        <<<"${row} ${remote_notes}")
       repairs=$(list_repairs "${row}")
       jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
         '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
@@ -36,19 +37,6 @@ build_database_report() {
     advice=$(describe_created_database "${database}")
     jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
   done
-}
-
-# Formats the rows on standard input, with one line for each thing that is left to do.
-format_database_table() {
-  jq -sr '
-    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-      (.[] | (.problems + .unknowns + .notes) as $items
-        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
-          elif .needs_repair then "REPAIR" else "ok" end,
-          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
-          ($items[1:][] | ["", "", "", "", "", .]))]
-    | (transpose | map(map(length) | max + 2)) as $widths
-    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
 }
 
 # Prints the final table, and sets DATABASE_ROWS.
@@ -66,7 +54,7 @@ report_databases() {
       .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
       else . end' <<<"${DATABASE_ROWS}")
   fi
-  table=$(format_database_table <<<"${DATABASE_ROWS}")
+  table=$(jq_format_database_table -sr <<<"${DATABASE_ROWS}")
   while IFS= read -r line; do info "${line}"; done <<<"${table}"
 }
 
@@ -87,7 +75,7 @@ save_repair_notes() {
   if [[ -z "${notes}" ]]; then return 0; fi
   while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
   # Notes from other hosts have now moved to the file, which the operator can delete.
-  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --arg saved "${notes}" \
+  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --rawfile saved <(printf '%s' "${notes}") \
     'to_entries[] | select(.value | inside($saved)).key')
   # Change: etcdctl del plan-recovery/repairs/<instance>
   for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done

@@ -3,7 +3,8 @@
 # Prints the current row of a database. Fails if the API or etcd could not be read.
 get_database_row() {
   local database="$1"
-  local file="${SCRATCH}/sampled-${database}.json" evidence stopped='' lost='' quarantined='' held='' failed_before=''
+  local file="${SCRATCH}/sampled-${database}.json" evidence gaps
+  local stopped='' lost='' quarantined='' held='' failed_before=''
   if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
   get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
@@ -16,15 +17,28 @@ get_database_row() {
   fi
   evidence=$(collect_evidence "${file}") || return
   if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
-    held=$(get_keys_below plan-recovery/holds/ | jq -r 'keys[]') || return
+    held=$(get_keys_below plan-recovery/holds/ | jq -r --arg id "${database}" 'keys[] | select(startswith($id))') || return
   fi
   if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
     stopped=$(list_stopped_instances "${database}") || return
     lost=$(list_lost_instances "${database}") || return
-    quarantined=$(get_quarantined_instances | jq -r .id) || return
+    quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
   fi
-  cat -- "${file}" - <<<"${evidence}" \
-    | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
+  gaps=$(get_gaps "${database}" <<<"${evidence}") || return
+  jq_assess_database -nc --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" \
+    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${file}" - <<<"${evidence} ${gaps}"
+}
+
+# Reads the evidence about a database, and prints what its nodes lack: see jq_find_gaps.
+get_gaps() {
+  local database="$1"
+  local profiles
+  profiles=$(jq -c '[.[] | select(.state.is_primary).spock | values | {(.node): .}] | add // empty') || return
+  if [[ -z "${profiles}" ]]; then
+    echo '[]'
+  else
+    load_comparison "${database}" <<<"${profiles}" | jq_find_gaps -c
+  fi
 }
 
 # Writes the current row of each database to a file, several at a time. The file is empty if the row could not be read.

@@ -78,7 +78,7 @@ run_beside_instance() (
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" || status=$?
+    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
 )

@@ -27,7 +27,8 @@ respond() {
     'SELECT max(at)'*) echo '2026-11-03 02:00:00+00' ;;
     *is_replaying*) print_state ;;
     *jsonb_each_text*) compare_commits "${sql}" ;;
-    *spock.tables*) print_spock ;;
+    *has_large_objects*) print_profile ;;
+    *spock.exception_log*) echo '[]' ;;
     *spock.sync_event*) printf '%s\n' "${LSN}" ;;
     *spock.progress*) print_progress ;;
     *pg_switch_wal*) printf '"000000010000000000000003"\n' ;;
@@ -77,13 +78,17 @@ compare_commits() {
   echo true
 }
 
-print_spock() {
+# Node nN is on host-N.
+print_profile() {
   local slots='"slot"' number subscriptions=''
+  if [[ -n "${INSTANCE}" ]] && ! is primary "${INSTANCE}"; then return; fi
   if is "host/${TARGET}/no-slots" yes; then slots=''; fi
-  for ((number = 1; number <= ${#HOSTS[@]}; number++)); do subscriptions+=",\"n${number}\":{\"slot\":\"slot\"}"; done
-  printf '{"tables":[],"subscriptions":{%s},"slots":[%s],"progress":' "${subscriptions#,}" "${slots}"
-  print_progress
-  printf '}\n'
+  for ((number = 1; number <= ${#HOSTS[@]}; number++)); do
+    subscriptions+=",\"n${number}\":{\"name\":\"sub\",\"slot\":\"slot\",\"sets\":[],\"is_enabled\":true}"
+  done
+  printf '{"node":"n%s","system":"%s","sets":{},"tables":{},"subscriptions":{%s},"slots":[%s],' \
+    "${TARGET##*-}" "${TARGET}" "${subscriptions#,}" "${slots}"
+  printf '"syncing":[],"sequences":{},"views":[],"extensions":[]}\n'
 }
 
 print_progress() {

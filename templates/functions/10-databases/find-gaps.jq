@@ -1,0 +1,102 @@
+# Reads a comparison (see load_comparison), and prints what the nodes lack, as an array in the order to fix it:
+#   node, kind, text   where and what it is
+#   sql                the statement that closes the gap, on that node
+#   is_certain         the statement needs no decision
+#   is_of_rebuilt      the gap comes from rebuilding a node
+#   repair             which rows may be missing because of it
+include "expectations";
+
+def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
+def locally: "SET spock.enable_ddl_replication = off; \(.)";
+
+# Spock chooses either default set for a partitioned table, depending on how it was created. Only the partitions' sets
+# decide what is replicated, but a table is copied only if its parent is in some set.
+def membership($table): . as $profile | .tables[$table] | values
+  | if $profile.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
+
+def expect_table($node; $table): .profiles as $profiles | ($profiles[$node] | membership($table)) as $now
+  | if is_rebuilt($node) then
+      first((recorded($node; .tables[$table]) | {sets: ., is_certain: true}),
+        # A row filter often names the node that it is on.
+        ($profiles[models($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
+    else
+      [$profiles[originals] | membership($table)] as $all
+      | select($all | any(map(.set) != ($now | map(.set))))
+      | {sets: (.baseline[$node].tables[$table] // ($all | max_by(length)))}
+      | select((.sets | map(.set)) != ($now | map(.set)))
+    end
+  | select((.sets as $sets | $profiles[$node] | .tables = {($table): $sets} | membership($table)) != $now);
+
+def table_gaps: nodes as $node | .profiles[$node].tables as $tables | ($tables | keys[]) as $table
+  | $tables[$table] as $now | expect_table($node; $table) | (.sets | map(.set) | join(", ")) as $names
+  | . + {$node, kind: "table", sql: ([
+      (($now - .sets)[] | "SELECT spock.repset_remove_table(\(.set | literal), \($table | literal), false);"),
+      ((.sets - $now)[] | "SELECT spock.repset_add_table(\(.set | literal), \($table | literal), include_partitions => false"
+        + if .columns then ", columns => ARRAY[\(.columns | map(literal) | join(", "))]" else "" end
+        + if .filter then ", row_filter => \(.filter | literal));" else ");" end)] | join(" "))}
+  + if .sets == [] then {text: "\($node) replicates \($table), which should be local"}
+    elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), and other nodes have this one"}
+    else {text: "\($node) does not replicate \($table) (\($names)) as it should"} end
+  + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
+
+def missing_tables: nodes as $node | (nodes | select(. != $node)) as $other
+  | (.profiles[$other].tables | to_entries[] | select(.value != []).key) as $table
+  | select(.profiles[$node].tables[$table] == null)
+  | select(.baseline[$other].tables[$table] == null or .baseline[$node].tables[$table] != null)
+  | {$node, kind: "missing table", text: "\($node) has no table \($table), which \($other) replicates: create it there",
+    repair: "\($node) is missing rows of \($table), because it had no such table"};
+
+def set_gaps: rebuilt_nodes as $node | .profiles[$node].sets as $now
+  | (([.profiles[models($node)].sets] | reverse | add) + .baseline[$node].sets // {} | to_entries[]) as {key: $set, value: $actions}
+  | select($now[$set] != $actions)
+  | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
+    sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
+
+# The Control Plane subscribes only to the default sets, both on a new node and to it.
+def should_subscribe($node; $provider; $set):
+  if .baseline[$node].subscriptions[$provider] and .baseline[$provider].sets[$set] then
+    IN($set; .baseline[$node].subscriptions[$provider].sets[])
+  else
+    [.profiles[originals].subscriptions[originals] | values] as $others
+    | any(.profiles[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
+  end;
+
+def subscription_gaps: nodes as $node | (.profiles[$node].subscriptions | to_entries[]) as {key: $provider, $value}
+  | select(.profiles[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
+  | ((.profiles[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
+  | {$node, $provider, $set, kind: "subscription", is_certain: true, is_of_rebuilt: true,
+    text: "\($node) does not subscribe to the set \($set) of \($provider)",
+    sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
+    repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
+
+# Without a baseline, the range of a lost node is lost with it. The statement then gives it one far above all others.
+def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
+  | [expected_sequence($node; $name)][0] as $before | [.profiles[].sequences[$name] | select(.is_called).next] as $used
+  | {$node, kind: "sequence"}
+  + if $before then
+      select(($now | is_behind($before)) or (($now.is_called | not) and $now.definition != $before.definition))
+      | {text: "the sequence \($name) on \($node) has restarted. This skips a million values after the last backup",
+        sql: ("ALTER SEQUENCE \($name) \($before.definition) RESTART; "
+          + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);" | locally)}
+    else
+      select(($now.is_called | not) and ($now.has_rows or $used != []) and .profiles[$node].tables[$now.table // ""] != [])
+      | ([nodes] | index([$node]) + 1) as $rank
+      | ([($now | select(.table) | "(SELECT max(\(.column)) FROM \(.table))"), $used[], "0"] | join(", ")) as $highest
+      | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This starts a new one",
+        sql: ("ALTER SEQUENCE \($name) NO MAXVALUE; "
+          + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | locally)}
+    end;
+
+def view_gaps: rebuilt_nodes as $node | (.profiles[$node].views[] | select(.is_populated | not).name) as $name
+  | select(first((.baseline[$node], .profiles[models($node)]).views[]? | select(.name == $name)).is_populated)
+  | {$node, kind: "view", is_certain: true, text: "the materialized view \($name) on \($node) is empty",
+    sql: ("REFRESH MATERIALIZED VIEW \($name);" | locally)};
+
+def extension_gaps: rebuilt_nodes as $node
+  | (first(recorded($node; .extensions), .profiles[models($node)].extensions) - .profiles[$node].extensions)[]
+  | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
+    sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
+
+drop_foreign_baseline | . as $comparison
+| [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
+| map(.node as $node | .is_of_rebuilt //= ($comparison | is_rebuilt($node)))

@@ -1,0 +1,30 @@
+-- The state of an instance:
+--   is_primary, timeline, position   where it is in its WAL
+--   history      a checksum of its timeline's history, because two instances can give one number to different timelines
+--   is_replaying it has WAL left to apply, so it may hold more than it shows
+--   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
+--   replicas     the instances that stream from it
+--   slots        the number of its logical replication slots
+WITH xids AS (
+    SELECT n, (n % 4294967296)::text AS id
+    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+      generate_series(next - 100000, next - 1) AS n
+    WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
+  commits AS (
+    SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
+  latest AS (
+    (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
+SELECT jsonb_build_object(
+  'is_primary', NOT pg_is_in_recovery(),
+  'timeline', timeline,
+  'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+  'history', encode(sha256(pg_read_binary_file(
+    format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
+  'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
+    AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+  'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
+  'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
+  'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
+  'has_spock', to_regclass('spock.subscription') IS NOT NULL,
+  'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
+FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline

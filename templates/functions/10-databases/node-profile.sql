@@ -1,0 +1,67 @@
+-- What a Spock node keeps for itself, so that no other node can be relied on to have the same. A replica returns nothing.
+--   system          identifies its Postgres cluster. A copied node has a new one, and a restored node keeps it
+--   source          the node that it was copied from, if that is still subscribed to
+--   sets            {SET: [insert, update, delete, truncate]}
+--   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
+--   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+--   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
+--   views           [{name, is_populated}] of the materialized views, in the order of their creation
+DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
+BEGIN
+  -- pg_sequences does not show where a sequence will begin that has not been used yet.
+  FOR sequence IN SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery() LOOP
+    EXECUTE format('SELECT to_jsonb(s) FROM (SELECT tableoid AS id, * FROM %s) s', sequence) INTO state;
+    states := states || state;
+  END LOOP;
+  PERFORM set_config('plan.sequences', to_jsonb(states)::text, false);
+END $$;
+WITH relations AS (
+    SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
+    FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+    WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
+      AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake')),
+  memberships AS (
+    SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+      'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
+    FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) GROUP BY 1),
+  consumers AS (
+    SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
+    FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
+    UNION ALL
+    SELECT objid, refobjid, refobjsubid, '' FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'),
+  sequences AS (
+    SELECT DISTINCT ON (s.oid) s.name, expression, jsonb_build_object(
+      'definition', format('INCREMENT %s MINVALUE %s MAXVALUE %s START %s', seqincrement, seqmin, seqmax, seqstart),
+      'increment', seqincrement::text, 'next', (last_value + seqincrement * is_called::int)::text, 'is_called', is_called,
+      'table', t.name, 'column', quote_ident(attname), 'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p') AS entry
+    FROM jsonb_to_recordset(current_setting('plan.sequences')::jsonb) AS (id oid, last_value numeric, is_called boolean)
+    JOIN pg_sequence ON seqrelid = id
+    JOIN relations s ON s.oid = id
+    LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition
+      JOIN pg_attribute ON attrelid = relation AND attnum = number
+        AND atttypid = ANY ('{int2,int4,int8,numeric}'::regtype[])) ON sequence = s.oid
+    ORDER BY s.oid, t.oid),
+  subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
+  copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)
+SELECT jsonb_build_object(
+  'node', (SELECT node_name FROM spock.local_node JOIN spock.node USING (node_id)),
+  'system', (SELECT system_identifier::text FROM pg_control_system()),
+  'source', (SELECT min(node_name::text) FROM copies WHERE sync_kind = 'f'),
+  'sets', (SELECT jsonb_object_agg(set_name,
+    ARRAY[replicate_insert, replicate_update, replicate_delete, replicate_truncate]) FROM spock.replication_set),
+  'tables', (SELECT coalesce(jsonb_object_agg(name, coalesce(sets, '[]')), '{}')
+    FROM relations LEFT JOIN memberships USING (oid) WHERE relkind IN ('r', 'p')),
+  'parents', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relkind = 'p'),
+  'partitions', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relispartition),
+  'subscriptions', (SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object('name', sub_name,
+    'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
+  'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
+    WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+  'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+  'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
+    WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
+  'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
+    WHERE relkind = 'm' ORDER BY oid),
+  'extensions', ARRAY(SELECT quote_ident(extname) FROM pg_extension),
+  'has_large_objects', EXISTS (SELECT FROM pg_largeobject_metadata))
+WHERE NOT pg_is_in_recovery()

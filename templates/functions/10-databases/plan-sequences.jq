@@ -1,0 +1,10 @@
+# Reads a comparison, and prints a line for each sequence of the rebuilt node that restore-sequence.sql can put right.
+# That takes a baseline and, if the sequence was in use, a column that shows how far it has got since.
+include "expectations";
+
+drop_foreign_baseline | .rebuilt as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
+| expected_sequence($node; $name) as $before
+| select((($now.is_called | not) or ($now | is_behind($before))) and ($now.table or ($before.is_called | not)))
+| [.profiles[originals].sequences[$name].next // empty] as $live
+| [(.baseline | del(.[$node]))[].sequences[$name].next // empty] as $recorded
+| $before + ($now | {$name, table, column}) + {others: ($live + $recorded)}

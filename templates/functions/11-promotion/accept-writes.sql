@@ -1,0 +1,3 @@
+-- Undoes refuse-writes.sql.
+-- Writes: postgresql.auto.conf
+ALTER SYSTEM RESET default_transaction_read_only

@@ -1,0 +1,5 @@
+-- Creates a parked slot for each of these nodes that has none.
+-- Writes: pg_create_logical_replication_slot
+SELECT pg_create_logical_replication_slot(('plan_recovery_' || peer)::name, 'spock_output')
+FROM jsonb_array_elements_text(:'peers') AS peer
+WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || peer)

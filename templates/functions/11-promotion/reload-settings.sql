@@ -1,0 +1,2 @@
+-- Puts changed settings into force.
+SELECT pg_reload_conf()

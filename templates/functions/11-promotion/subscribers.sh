@@ -1,0 +1,129 @@
+# Compares a promoted node with each of its peers, notes the rows that either lacks, and gives the peer its slot back.
+
+# Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
+finish_promotions() {
+  local scopes scope
+  scopes=$(list_promotions)
+  for scope in ${scopes}; do open_promoted_node "${scope}"; done
+  for scope in ${scopes}; do visit_peers "${scope}" resume_subscriber; done
+  # Only now can a promoted node receive anything from a peer that was promoted too.
+  for scope in ${scopes}; do visit_peers "${scope}" check_provider; done
+}
+
+# Prints the nodes that have been given a primary, and have peers left to check.
+list_promotions() {
+  local scopes holds
+  scopes=$(get_keys_below plan-recovery/promotions/ | jq -r 'keys[]')
+  if [[ -z "${scopes}" ]]; then return 0; fi
+  holds=$(list_recorded_holds)
+  grep -vxF -f <(echo "${holds:-none}") <<<"${scopes}" || true
+}
+
+# Prints the promotions for which something can be done now.
+list_due_promotions() {
+  local records hold
+  records=$(get_keys_below plan-recovery/promotions/)
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  hold=$(get_hold_name)
+  { echo "${records}" && get_instances && get_keys_below /patroni/; } | jq_list_due_promotions -nr --arg hold "${hold}"
+}
+
+# Calls a function for each peer of a promoted node that answers or has been removed. It gets the node, the peer, the name
+# of the database in Postgres, and both primaries. That of a removed peer is empty.
+visit_peers() {
+  local scope="$1" visit="$2"
+  local database="${scope%%:*}" database_file="${SCRATCH}/promoted.json" record peers peer name own theirs
+  record=$(get_promotion "${scope}")
+  if ! jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
+  if ! get_database "${database}" >"${database_file}"; then
+    warn "could not read database ${database}, so the other nodes do not receive the changes of ${scope} yet"
+    return 0
+  fi
+  poll_until "${DEADLINE_FRESH}" "the nodes of ${database} on ${HOST}" ready probe_local_nodes "${scope}" || true
+  peers=$(jq_list_peers -nr --arg node "${scope#*:}" - "${database_file}" "${SCRATCH}/promoted-profiles.json" <<<"${record}")
+  if [[ -z "${peers}" ]]; then return 0; fi
+  name=$(jq -r .spec.database_name "${database_file}")
+  while read -r peer own theirs; do
+    "${visit}" "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+  done <<<"${peers}"
+}
+
+# Prints ready once the promoted node answers, and so does every node that has an instance here and is not held.
+probe_local_nodes() {
+  local scope="$1"
+  local holds
+  holds=$(list_recorded_holds)
+  get_profiles "${scope%%:*}" "${SCRATCH}/promoted.json" >"${SCRATCH}/promoted-profiles.json" || return
+  jq_list_silent_nodes -nr --arg node "${scope#*:}" --arg host "${HOST}" --rawfile holds <(echo "${holds}") \
+    "${SCRATCH}"/promoted{,-profiles}.json
+}
+
+resume_subscriber() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
+  local database="${scope%%:*}" node="${scope#*:}" sql progress slot=''
+  if [[ -n "${theirs}" ]]; then
+    sql=$(sql_progress)
+    progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}")
+    if [[ "${progress}" == 'null' ]]; then return 0; fi
+    slot=$(jq -r --arg node "${node}" '.[$node].slot // empty' <<<"${progress}")
+  fi
+  # A peer that has its slot has been checked, or has been added again.
+  if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" 'IN($slot; .[$node].slots[])' \
+    "${SCRATCH}/promoted-profiles.json" >/dev/null; then
+    check_subscriber "$@" "${progress}"
+  fi
+  sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
+  # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a subscriber its slot back)
+  run query_instance "${database}" "${own}" "${name}" "${sql}"
+}
+
+check_subscriber() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
+  local database="${scope%%:*}" node="${scope#*:}" fields slot reached received_until position has_slot sent_until sql
+  fields=$(get_promotion "${scope}" | jq -r --arg node "${node}" --arg peer "${peer}" --argjson progress "${progress}" \
+    '[($progress[$node] | .slot, .lsn, .received_until), (.peers[$peer] | .position, .has_slot, .sent_until)] | @tsv')
+  read -r slot reached received_until position has_slot sent_until <<<"${fields}"
+  if ((reached > position)); then
+    note_missing_rows "${database}" "${node}-${peer}-ahead" \
+      "${node} lacks its last rows from before its promotion, which only ${peer} has received"
+    sql=$(sql_rewind_subscription slot="${slot}" position="${position}")
+    # Rarely: a subscriber has received more than the promoted replica had
+    # Irreversible: psql SELECT pg_replication_origin_advance(...) (back to the position of the promotion)
+    run query_instance "${database}" "${theirs}" "${name}" "${sql}"
+  elif [[ "${has_slot}" == 'false' ]] && ((reached < position)); then
+    note_undelivered_rows "${database}" "${name}" "${node}" "${own}" "${peer}" "${received_until}" "${sent_until}"
+  fi
+}
+
+# A provider does not send again what the old primary has confirmed, even if the replica never got it.
+check_provider() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
+  local database="${scope%%:*}" record received_until sql resumed_at
+  record=$(get_promotion "${scope}")
+  if jq -e --arg node "${scope#*:}" --arg slot "plan_recovery_${peer}" 'IN($slot; .[$node].slots[])' \
+    "${SCRATCH}/promoted-profiles.json" >/dev/null; then
+    return 0 # still parked
+  fi
+  if [[ -n "${theirs}" ]]; then
+    catch_up "${database}" "${name}" "${peer}" "${theirs}" "${own}" || return 0
+    received_until=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
+    sql=$(sql_first_applied provider="${peer}" after="${received_until}")
+    resumed_at=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
+    if [[ "${resumed_at}" == 'null' ]]; then return 0; fi
+    note_undelivered_rows "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" "${received_until}" "${resumed_at//\"/}"
+  fi
+  record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
+  save_promotion "${scope}" "${record}"
+}
+
+# Notes it if a provider has replicated rows from between two times, in which a subscriber has received nothing.
+note_undelivered_rows() {
+  local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
+  local sql answer
+  sql=$(sql_has_own_rows after="${after}" before="${before}")
+  answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  if [[ "${answer}" == 'false' ]]; then return 0; fi
+  if [[ "${answer}" == 'true' ]]; then answer='lacks'; else answer='may lack'; fi
+  note_missing_rows "${database}" "${subscriber}-${provider}-behind" \
+    "${subscriber} ${answer} rows that ${provider} wrote shortly before a promotion"
+}

@@ -1,0 +1,28 @@
+-- Gives a sequence its recorded definition, and continues it after the last key that it has produced since the backup.
+-- Its keys are those a whole number of steps beyond its recorded position. If another node's position is among them,
+-- the widest gap before it separates the two ranges. A sequence that was unused stays so unless that gap is wide.
+-- Writes: ALTER SEQUENCE and setval, on this node only
+SET spock.enable_ddl_replication = off;
+SET plan.sequence = :'sequence';
+DO $$ DECLARE s record; boundary numeric; last_step numeric; width numeric;
+BEGIN
+  SELECT * INTO s FROM jsonb_to_record(current_setting('plan.sequence')::jsonb) AS (name regclass, definition text,
+    increment numeric, next numeric, is_called boolean, "table" regclass, "column" text, others numeric[]);
+  EXECUTE format('ALTER SEQUENCE %s %s RESTART %s', s.name, s.definition, s.next);
+  IF s."table" IS NULL THEN RETURN; END IF;
+
+  SELECT min(step) INTO boundary FROM (SELECT (other - s.next) / s.increment AS step FROM unnest(s.others) AS other) steps
+  WHERE step > 0 AND step = trunc(step);
+  EXECUTE format('WITH steps AS (
+      SELECT (%1$s - $1) / $2 AS step FROM %2$s, pg_sequence
+      WHERE seqrelid = $4 AND %1$s BETWEEN seqmin AND seqmax AND %1$s %3$s $1::bigint AND (%1$s - $1) %% $2 = 0
+      UNION ALL SELECT -1)
+    SELECT step, coalesce(lead(step) OVER (ORDER BY step), $3) - step AS width FROM steps
+    WHERE $3 IS NULL OR step < $3 ORDER BY width DESC NULLS FIRST LIMIT 1',
+    s."column", s."table", CASE WHEN s.increment > 0 THEN '>=' ELSE '<=' END)
+  INTO last_step, width USING s.next, s.increment, boundary, s.name;
+
+  IF s.is_called OR (last_step >= 0 AND coalesce(width, 1000) >= 1000) THEN
+    PERFORM setval(s.name, (s.next + last_step * s.increment)::bigint);
+  END IF;
+END $$

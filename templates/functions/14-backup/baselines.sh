@@ -1,0 +1,40 @@
+# Records what each database node is like, so that one that is rebuilt after a loss can be made the same again.
+
+# A backup of etcd matters more than this, so a failure is only a warning, and the time is limited. With too many
+# databases for that, each backup takes others.
+record_baselines() {
+  local databases database deadline
+  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  if ! databases=$(list_databases_to_record | sort -R); then
+    warn "could not list the databases, so this backup has their replication sets and sequences as of the last one"
+    return 0
+  fi
+  for database in ${databases}; do
+    is_before "${deadline}" || break
+    if ! record_baseline "${database}"; then
+      warn "could not record the replication sets and sequences of database ${database}: plan-recovery/log says why"
+    fi
+  done
+}
+
+# Each server takes the replicated databases that it has an instance of. The first also takes those on client hosts.
+list_databases_to_record() {
+  local databases restoring
+  databases=$(get_databases) || return
+  restoring=$(get_keys_below plan-recovery/restore/ | jq -r 'keys | join(",")') || return
+  jq_list_databases_to_record -r --arg host "${HOST}" --arg servers "${SERVERS[*]}" --arg restoring "${restoring}" \
+    <<<"${databases}"
+}
+
+# A rebuilt node that is not complete yet must not become its own model.
+record_baseline() {
+  local database="$1"
+  local database_file="${SCRATCH}/baseline-database.json" comparison gaps baseline
+  get_database "${database}" >"${database_file}" || return
+  can_query_database "${database_file}" || return 0
+  comparison=$(get_profiles "${database}" "${database_file}" | load_comparison "${database}") || return
+  jq -e '.profiles != {}' <<<"${comparison}" >/dev/null || return
+  gaps=$(jq_find_gaps -c <<<"${comparison}") || return
+  baseline=$(jq_merge_baseline -nc <<<"${comparison} ${gaps}") || return
+  if [[ -n "${baseline}" ]]; then save_baseline "${database}" <<<"${baseline}"; fi
+}

@@ -1,0 +1,5 @@
+# Reads the databases, and prints those of several nodes whose baseline $host records. One that is being changed is left out.
+($servers / " ") as $servers
+| .[] | select(.state | IN("available", "degraded")) | select(IN(.id; $restoring / "," | .[]) | not)
+| .id as $id | [.instances[]?] | select(map(.node_name) | unique | length > 1)
+| select(IN($host; .[].host_id) or ($host == $servers[0] and (IN($servers[]; .[].host_id) | not))) | $id

@@ -1,0 +1,266 @@
+// Real Postgres instances as the nodes of database db1, which the emitted scripts query instead of canned answers.
+// POSTGRES_BIN names a Postgres that has Spock. Otherwise Debian's runs, with a stand-in for Spock's catalogs.
+
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished } from 'vitest';
+import { installDatabases } from '../../lab/databases/install.ts';
+import { startHost } from '../host.ts';
+import { describeResources } from '../postgres.ts';
+
+export const hasSpock = process.env.POSTGRES_BIN !== undefined;
+const programs = process.env.POSTGRES_BIN ?? (await installDatabases()).postgres;
+const standIn = readFileSync(new URL('stand-in.sql', import.meta.url), 'utf8');
+
+const spockSettings = `shared_preload_libraries = spock
+spock.enable_ddl_replication = on
+spock.include_ddl_repset = on
+spock.allow_ddl_from_functions = on
+spock.save_resolutions = on
+spock.conflict_resolution = last_update_wins
+max_worker_processes = 16`;
+
+/** An instance is named after its node, and a replica has a `b` after that. It answers on the port of its node once promoted. */
+type Instance = 'n1' | 'n2' | 'n3' | 'n1b';
+
+const numberOf = (instance: string) => Number(instance[1]);
+export const idOf = (instance: Instance) => `db1-${instance.slice(0, 2)}-${instance}`;
+
+export async function startNodes(...nodes: readonly Instance[]) {
+  const host = await startHost();
+  const directory = mkdtempSync(join(tmpdir(), 'postgres-'));
+  chmodSync(directory, 0o777);
+  const running = new Set<Instance>();
+  onTestFinished(() => {
+    for (const instance of running) stop(instance, 'immediate');
+    rmSync(directory, { recursive: true });
+  });
+
+  function run(program: string, args: readonly string[], input = ''): string {
+    const asUser = process.getuid?.() === 0 ? ['runuser', '--user', 'nobody', '--'] : [];
+    const argv = [...asUser, join(programs, program), ...args];
+    return execFileSync('env', argv, {
+      cwd: directory,
+      input,
+      encoding: 'utf8',
+      stdio: 'pipe',
+    }).trim();
+  }
+
+  const portOf = (instance: string) =>
+    5430 + numberOf(instance) + (instance.endsWith('b') ? 10 : 0);
+  const connectTo = (instance: string, database = 'app') =>
+    `host=${directory} port=${portOf(instance)} user=pgedge dbname=${database}`;
+  const sql = (instance: Instance, statements: string, database = 'app') =>
+    run('psql', ['-XAtq', '-v', 'ON_ERROR_STOP=1', connectTo(instance, database)], statements);
+  const waitUntil = (instance: Instance, query: string, answer: string) =>
+    expect.poll(() => sql(instance, query), { timeout: 40_000, interval: 200 }).toBe(answer);
+
+  function start(instance: Instance): void {
+    const options = ['-l', `${instance}.log`, '-o', `-p ${portOf(instance)}`];
+    run('pg_ctl', ['-D', instance, ...options, 'start']);
+    running.add(instance);
+  }
+
+  function stop(instance: Instance, mode = 'fast'): void {
+    run('pg_ctl', ['-D', instance, '-m', mode, 'stop']);
+    running.delete(instance);
+  }
+
+  function create(node: Instance): void {
+    run('initdb', ['--no-sync', '--no-locale', '-E', 'UTF8', '-U', 'pgedge', node]);
+    const hasAllowList = readFileSync(join(directory, node, 'postgresql.conf'), 'utf8').includes(
+      'output_plugin_libraries',
+    );
+    const settings = [
+      `listen_addresses = ''\nunix_socket_directories = '${directory}'\nfsync = off\nshared_buffers = 16MB`,
+      'wal_level = logical\ntrack_commit_timestamp = on\nhot_standby_feedback = on\nautovacuum = off',
+      hasSpock
+        ? `${spockSettings}\nspock.temp_directory = '${directory}'`
+        : "search_path = 'public, spock, pg_catalog'",
+      hasAllowList ? "output_plugin_libraries = 'pgoutput, spock_output'" : '',
+    ];
+    appendFileSync(join(directory, node, 'postgresql.conf'), settings.join('\n'));
+    start(node);
+    sql(node, 'CREATE DATABASE app', 'postgres');
+    // As in the Control Plane, a subscriber finds whichever instance is the primary.
+    const instances = `host=${directory},${directory} port=${portOf(node)},${portOf(`${node}b`)}`;
+    addresses.set(node, `${instances} user=pgedge dbname=app target_session_attrs=primary`);
+    sql(
+      node,
+      hasSpock
+        ? `CREATE EXTENSION spock; SELECT spock.node_create('${node}', '${addresses.get(node)}')`
+        : `${standIn} INSERT INTO node SELECT n, 'n' || n FROM generate_series(1, 3) n;
+          INSERT INTO local_node VALUES (${numberOf(node)})`,
+    );
+  }
+  const addresses = new Map<string, string>();
+
+  async function subscribe(node: Instance, provider: Instance, isCopy = false): Promise<void> {
+    const name = `sub_${provider}_${node}`;
+    const slot = `spk_app_${provider}_${name}`;
+    if (hasSpock) {
+      sql(
+        node,
+        `SELECT spock.sub_create('${name}', '${addresses.get(provider)}', synchronize_structure => ${isCopy}, synchronize_data => ${isCopy})`,
+      );
+      await waitUntil(node, `SELECT status FROM spock.sub_show_status('${name}')`, 'replicating');
+      await waitUntil(
+        provider,
+        `SELECT active FROM pg_replication_slots WHERE slot_name = '${slot}'`,
+        't',
+      );
+      return;
+    }
+    const id = numberOf(provider);
+    sql(provider, `SELECT pg_create_logical_replication_slot('${slot}', '')`);
+    sql(
+      node,
+      `INSERT INTO subscription VALUES (${id}, '${name}', ${id}, ${numberOf(node)}, true, '${slot}', '{default,default_insert_only,ddl_sql}');
+      SELECT pg_replication_origin_create('${slot}'); INSERT INTO local_sync_status VALUES ('${isCopy ? 'f' : 'i'}', ${id})`,
+    );
+    if (!isCopy) return;
+    const dump = run('pg_dump', ['--exclude-schema', 'spock', connectTo(provider)]);
+    sql(node, dump.replace(/^(SELECT pg_catalog.setval|REFRESH).*/gmu, ''));
+    addToDefaultSet(node);
+  }
+
+  /** Spock does this itself for every table that is created. */
+  const addToDefaultSet = (node: Instance) =>
+    sql(
+      node,
+      `SELECT repset_add_table('default', oid) FROM pg_class WHERE relkind IN ('r', 'p') AND relpersistence = 'p'
+      AND relnamespace = 'public'::regnamespace AND oid NOT IN (SELECT set_reloid FROM replication_set_table)`,
+    );
+
+  /** Commits statements on one node, and returns once the others have them too. */
+  async function replicate(origin: Instance, statements: string): Promise<void> {
+    const primaries = [...running].filter(
+      (each) => sql(each, 'SELECT pg_is_in_recovery()') === 'f',
+    );
+    if (!hasSpock) {
+      // The others take the rows, but not the sequences.
+      for (const node of primaries) sql(node, statements) + addToDefaultSet(node);
+      return;
+    }
+    sql(origin, statements);
+    const event = sql(origin, 'SELECT spock.sync_event()');
+    for (const node of primaries.filter((each) => each !== origin)) {
+      const query = `SELECT remote_lsn >= '${event}' FROM pg_replication_origin_status WHERE external_id LIKE 'spk_app_${origin.slice(0, 2)}%'`;
+      await waitUntil(node, query, 't');
+    }
+  }
+
+  /** Destroys a node, and adds it again as the Control Plane does: as a copy of the first of the others. */
+  async function rebuild(node: Instance): Promise<void> {
+    const others = nodes.filter((each) => each !== node);
+    stop(node, 'immediate');
+    rmSync(join(directory, node), { recursive: true });
+    for (const other of others) {
+      const [name, slot] = [`sub_${node}_${other}`, `spk_app_${other}_sub_${other}_${node}`];
+      sql(
+        other,
+        hasSpock
+          ? `SELECT spock.sub_drop('${name}')`
+          : `DELETE FROM subscription WHERE sub_name = '${name}'; SELECT pg_replication_origin_drop('spk_app_${node}_${name}')`,
+      );
+      await waitUntil(
+        other,
+        `SELECT active FROM pg_replication_slots WHERE slot_name = '${slot}'`,
+        'f',
+      );
+      sql(other, `SELECT pg_drop_replication_slot('${slot}')`);
+    }
+    create(node);
+    for (const other of others) await subscribe(node, other, other === others[0]);
+    for (const other of others) await subscribe(other, node);
+  }
+
+  /** Tells the API's fake which instances there are. */
+  function describe(...instances: readonly Instance[]): void {
+    const { database, etcd } = host.cluster;
+    const hostOf = (instance: string) => `host-${instance.endsWith('b') ? 2 : numberOf(instance)}`;
+    database.instances = instances.map((each) => ({
+      id: idOf(each),
+      host_id: hostOf(each),
+      node_name: each.slice(0, 2),
+      state: 'available',
+    }));
+    database.spec.nodes = nodes.map((name) => ({
+      name,
+      host_ids: instances.filter((each) => each.startsWith(name)).map(hostOf),
+    }));
+    etcd.set('/resource_state/db1', describeResources(database));
+  }
+
+  /** Without Spock, a sync event arrives at once wherever there is a slot for it. */
+  function deliver(provider: Instance, position: string): void {
+    for (const node of running) {
+      const slot = `spk_app_${provider.slice(0, 2)}_sub_${provider.slice(0, 2)}_${node.slice(0, 2)}`;
+      if (
+        sql(provider, `SELECT count(*) FROM pg_replication_slots WHERE slot_name = '${slot}'`) ===
+        '0'
+      )
+        continue;
+      sql(
+        node,
+        `SELECT pg_replication_origin_advance('${slot}', '0/0'::pg_lsn + ${position}) WHERE NOT pg_is_in_recovery()`,
+      );
+    }
+  }
+
+  host.cluster.forwardQuery = (args) => {
+    const [, database, instance] =
+      /PGDATABASE=(\w+).* host=postgres-db1-n\d-(\w+)/u.exec(args.join(' ')) ?? [];
+    const query = args.at(-1) ?? '';
+    try {
+      const answer = run('psql', ['-XAt', connectTo(instance ?? '', database), '-c', query]);
+      if (!hasSpock && query.includes('sync_event')) deliver(instance as Instance, answer);
+      return answer;
+    } catch (error) {
+      if (running.has(instance as Instance)) failures.push(String(error));
+      return undefined;
+    }
+  };
+  const failures: string[] = [];
+
+  /** Runs a function of a script. No statement may fail on a running instance. */
+  async function call(script: string, command: string) {
+    const pause =
+      'sleep() { command sleep 0.5; echo "$(($(get_uptime) + 1))" >"$DATA_DIR/clock"; }';
+    const result = await host.call(script, `${pause}; ${command}`);
+    expect(failures.splice(0), result.output).toEqual([]);
+    return result;
+  }
+
+  /** Runs the statements that the final table leaves to the operator. */
+  function followAdvice(output: string): void {
+    for (const [, node, statements = ''] of output.matchAll(/run on (n\d): (.*;)$/gmu))
+      sql(node as Instance, statements);
+  }
+
+  for (const node of nodes) create(node);
+  for (const node of nodes) {
+    for (const provider of nodes) if (provider !== node) await subscribe(node, provider);
+  }
+  describe(...nodes);
+  const verify = () => call('verify', 'verify_databases');
+  return {
+    ...host,
+    call,
+    verify,
+    followAdvice,
+    sql,
+    waitUntil,
+    replicate,
+    rebuild,
+    describe,
+    start,
+    stop,
+    run,
+    connectTo,
+    postgresDirectory: directory,
+  };
+}

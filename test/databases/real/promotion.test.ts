@@ -1,0 +1,132 @@
+// @module-tag slow
+
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { $ } from 'zx';
+import { expectExit } from '../host.ts';
+import { hasSpock, idOf, startNodes } from './nodes.ts';
+
+const slot = 'spk_app_n1_sub_n1_n2';
+const insert = (from: number, to: number) => `INSERT INTO t SELECT generate_series(${from}, ${to})`;
+
+/** n1 gets a replica that receives nothing more. Before Postgres 16, a replica cannot have a logical slot. */
+async function startWithLaggingReplica(slots: 'with slots' | 'without slots') {
+  const nodes = await startNodes('n1', 'n2');
+  const { replicate, start, stop, call, sql, cluster, postgresDirectory } = nodes;
+  await replicate('n1', 'CREATE TABLE t (id int PRIMARY KEY)');
+  await replicate('n2', insert(0, 0));
+  stop('n1');
+  const shell = $({ cwd: postgresDirectory });
+  await shell`cp -a n1 n1b && touch n1b/standby.signal`;
+  if (slots === 'without slots') await shell`rm -r n1b/pg_replslot/${slot}`;
+  start('n1');
+
+  async function promote() {
+    stop('n1', 'immediate');
+    start('n1b');
+    nodes.describe('n1b', 'n2');
+    expectExit(await call('start', `park_slots db1:n1 ${idOf('n1b')}`), 0);
+    cluster.etcd.set('/patroni/db1:n1/leader', idOf('n1b'));
+    sql('n1b', 'SELECT pg_promote()');
+  }
+  return { ...nodes, promote, finish: () => call('start', 'finish_promotions') };
+}
+
+test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slots'] as const))(
+  'a subscriber that is ahead, and away at the promotion of a replica %s, skips no new row',
+  async (slots) => {
+    const { sql, replicate, start, stop, promote, finish, verify, waitUntil } =
+      await startWithLaggingReplica(slots);
+    await replicate('n1', insert(1, 5000));
+    if (!hasSpock) sql('n2', `SELECT pg_replication_origin_advance('${slot}', '1/0')`);
+    stop('n2');
+    await promote();
+    if (slots === 'without slots') expect(() => sql('n1b', insert(-1, -1))).toThrow('read-only');
+    expectExit(await finish(), 0);
+    sql('n1b', insert(6001, 6010));
+
+    start('n2');
+    expectExit(await finish(), 0, 'n1 lacks its last rows from before its promotion');
+    if (hasSpock) await waitUntil('n2', 'SELECT count(*) FROM t WHERE id > 6000', '10');
+    expect(sql('n1b', 'SELECT slot_name FROM pg_replication_slots')).toBe(slot);
+    expectExit(await verify(), 0, /db1 +REPAIR +2\/2 +- +2\/2 +n1 lacks its last rows/u);
+  },
+  240_000,
+);
+
+test('a replica that has everything but its slots is promoted without an alarm', async () => {
+  const { sql, promote, finish, verify, cluster, waitUntil } =
+    await startWithLaggingReplica('without slots');
+  // The stand-in's rows have no origin, so they would count as n2's own.
+  if (!hasSpock) for (const node of ['n1', 'n2'] as const) sql(node, 'DELETE FROM t');
+  await promote();
+  expectExit(await finish(), 0);
+  sql('n1b', insert(1, 10));
+  if (hasSpock) await waitUntil('n2', 'SELECT count(*) FROM t', '11');
+  expectExit(await verify(), 0, /db1 +ok/u);
+  expect([...cluster.etcd.keys()].join()).not.toContain('plan-recovery/promotions');
+}, 240_000);
+
+test('rows that only the old primary had received from a provider are noted', async () => {
+  const { replicate, promote, finish, verify, waitUntil, sql } =
+    await startWithLaggingReplica('without slots');
+  await replicate('n2', insert(1, 10));
+  const position = sql('n2', 'SELECT pg_current_wal_lsn()');
+  if (hasSpock)
+    await waitUntil(
+      'n2',
+      `SELECT confirmed_flush_lsn >= '${position}' FROM pg_replication_slots`,
+      't',
+    );
+  await promote();
+  expectExit(await finish(), 0, 'n1 lacks rows that n2 wrote shortly before a promotion');
+  expect(sql('n1b', 'SELECT count(*) FROM t')).toBe('1');
+  expectExit(await verify(), 0, /db1 +REPAIR/u);
+}, 240_000);
+
+test('the slot for a node that has been removed is dropped, so that it keeps no WAL', async () => {
+  const { sql, stop, promote, finish, cluster } = await startWithLaggingReplica('without slots');
+  stop('n2');
+  await promote();
+  expectExit(await finish(), 0);
+  expect(sql('n1b', 'SELECT slot_name FROM pg_replication_slots')).toBe('plan_recovery_n2');
+  cluster.database.spec.nodes.pop();
+  expectExit(await finish(), 0);
+  expect(sql('n1b', 'SELECT slot_name FROM pg_replication_slots')).toBe('');
+}, 240_000);
+
+test('an idle replica is ok after its primary has restarted, and one with commits of its own is not', async () => {
+  const {
+    sql,
+    run,
+    connectTo,
+    replicate,
+    start,
+    stop,
+    describe,
+    verify,
+    waitUntil,
+    postgresDirectory,
+  } = await startNodes('n1', 'n2');
+  const source = `${connectTo('n1')} application_name=${idOf('n1b')}`;
+  run('pg_basebackup', ['--no-sync', '-c', 'fast', '-R', '-D', 'n1b', '-d', source]);
+  start('n1b');
+  await replicate('n2', `CREATE TABLE t (id int PRIMARY KEY); ${insert(1, 1)}`);
+  stop('n1');
+  start('n1');
+  if (hasSpock)
+    await waitUntil(
+      'n1',
+      'SELECT last_updated_ts > pg_postmaster_start_time() FROM spock.progress',
+      't',
+    );
+  describe('n1', 'n1b', 'n2');
+  expectExit(await verify(), 0, /db1 +ok +2\/2 +1\/1 +2\/2/u);
+
+  sql('n1b', `SELECT pg_promote(); ${insert(2, 2)}`);
+  stop('n1b');
+  writeFileSync(join(postgresDirectory, 'n1b/standby.signal'), '');
+  start('n1b');
+  expectExit(await verify(), 75, 'has commits that its primary');
+}, 240_000);
