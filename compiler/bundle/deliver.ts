@@ -9,7 +9,7 @@ import { isRecoveryScript } from '../emit/parts.ts';
 import { asRecord } from '../io/json.ts';
 import { getErrorCode, getErrorMessage, isSystemError } from '../io/read.ts';
 import { sha256 } from '../io/sha256.ts';
-import { getVersion } from '../package/version.ts';
+import { getRelease } from '../package/version.ts';
 import { formatNumber, planFormat } from '../plan/format.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 import { type Contents, manifestName } from './bundle.ts';
@@ -96,10 +96,10 @@ function checkRelease(directory: string): Diagnostic | null {
   const [plan] = findPlans(directory).values();
   if (plan === undefined) return null;
   const { format, compiler = 'an earlier release' } = asRecord(plan);
-  if (format === planFormat && compiler === getVersion()) return null;
+  if (format === planFormat && compiler === getRelease()) return null;
   const isLater = (formatNumber(format) ?? 0) > (formatNumber(planFormat) ?? 0);
   return createDiagnostic('BUN020', directory, {
-    what: `${directory} was compiled by ${isLater ? 'a later' : 'an earlier'} release of plan (${compiler}, ${format}), and this is ${getVersion()}`,
+    what: `${directory} was compiled by ${isLater ? 'a later' : 'an earlier'} release of plan (${compiler}, ${format}), and this is ${getRelease()}`,
     why: 'Scripts differ between releases, so the files are not compared individually.',
     remedy: `Recompile to a new directory, then run: plan diff ${quoteShellWord(directory)} NEW`,
   });

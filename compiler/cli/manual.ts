@@ -1,12 +1,12 @@
 // Renders the manual page in roff.
 
-import { getVersion } from '../package/version.ts';
+import { getRelease } from '../package/version.ts';
 import type { CommandModel, OptionModel, ProgramModel } from './command-model.ts';
 import { formatExitStatuses, getHelp } from './help.ts';
 
 export function renderManPage({ plan, commands }: ProgramModel): string {
   return `${[
-    `.TH PLAN 1 "" "plan ${getVersion()}" "User Commands"`,
+    `.TH PLAN 1 "" "plan ${getRelease()}" "User Commands"`,
     '.SH NAME',
     'plan \\- recover a pgEdge Control Plane from total quorum loss',
     '.SH SYNOPSIS',

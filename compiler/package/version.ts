@@ -7,15 +7,20 @@ import { packageRoot } from './root.ts';
 const archived = '$Format:%H$';
 
 /**
- * Returns a version such as `0.1.0+1d3da6353e10`, with `-dirty` for uncommitted changes. The build
- * records the commit. If it is unknown, the version is just `0.1.0`.
+ * Returns the number of the release, such as `0.2.0`. A bundle carries only this, so that one release writes the
+ * same bytes however it was installed.
+ */
+export function getRelease(): string {
+  return JSON.parse(readFileSync(new URL('package.json', packageRoot), 'utf8')).version;
+}
+
+/**
+ * Returns a version such as `0.2.0+1d3da6353e10`, with `-dirty` for uncommitted changes. The build
+ * records the commit. If it is unknown, the version is just the release.
  */
 export function getVersion(): string {
-  const { version: release } = JSON.parse(
-    readFileSync(new URL('package.json', packageRoot), 'utf8'),
-  );
   const file = new URL('commit', import.meta.url);
   const built = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
   const commit = built || /^[0-9a-f]{12}/u.exec(archived)?.[0];
-  return commit === undefined ? release : `${release}+${commit}`;
+  return commit === undefined ? getRelease() : `${getRelease()}+${commit}`;
 }

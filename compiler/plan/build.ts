@@ -2,7 +2,7 @@
 
 import type { Quorum, RecoveryChoice } from '../cluster/quorum.ts';
 import type { Inventory } from '../inventory/schema.ts';
-import { getVersion } from '../package/version.ts';
+import { getRelease } from '../package/version.ts';
 import { withDigest } from './digest.ts';
 import { planFormat } from './format.ts';
 import { digestInventory, digestRun } from './identity.ts';
@@ -26,7 +26,7 @@ export function buildPlan(inventory: Inventory, quorum: Quorum, choice: Recovery
   return withDigest({
     format: planFormat as typeof planFormat,
     digest: '',
-    compiler: getVersion(),
+    compiler: getRelease(),
     name: `${inventory.cluster}-${chosen.id}`,
     inventory: digestInventory(inventory),
     runDigest: digestRun(inventory),

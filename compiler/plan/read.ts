@@ -9,7 +9,7 @@ import {
 import { isInventory } from '../inventory/file-type.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import { asRecord, isObject } from '../io/json.ts';
-import { getVersion } from '../package/version.ts';
+import { getRelease } from '../package/version.ts';
 import { truncate } from '../text/characters.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 import { bundledTools } from '../tools/tool.ts';
@@ -65,7 +65,7 @@ export function readPlan(text: string, file: string): ReadPlan {
   if (choice === undefined) return rejectPlan('PLAN007', file, describeEdit('recovery.host'));
   const built = buildPlan(parsed.inventory, assessQuorum(parsed.inventory), choice);
   const plan = tools.data === undefined ? built : withDigest({ ...built, tools: tools.data });
-  const isOwn = given.format === planFormat && given.compiler === getVersion();
+  const isOwn = given.format === planFormat && given.compiler === getRelease();
   return isOwn && plan.digest !== digest
     ? rejectPlan(
         'PLAN007',

@@ -51,7 +51,7 @@ function flattenPlan(plan: unknown): ReadonlyMap<string, readonly string[]> {
     values.set('inventory digest', [rest.inventory.slice(0, 12)]);
   }
   if (typeof rest.runDigest === 'string') values.set('run digest', [rest.runDigest.slice(0, 12)]);
-  for (const key of ['format', 'name']) {
+  for (const key of ['format', 'compiler', 'name']) {
     if (key in rest) values.set(`plan ${key}`, [scalar(rest[key])]);
   }
   return values;
