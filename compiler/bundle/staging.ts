@@ -3,6 +3,7 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
+import { cleanUpOnExit } from '../io/cleanup.ts';
 import { getErrorCode, isSystemError } from '../io/read.ts';
 import { exists } from './tree.ts';
 
@@ -21,11 +22,10 @@ export function openStagingArea(target: string): StagingArea {
   removeLeftovers(parent);
   const directory = mkdtempSync(join(parent, `${prefix}${process.pid}-`));
   const close = () => {
-    process.off('exit', close);
     remove(directory);
+    release();
   };
-  // Clean up after signals and crashes too.
-  process.on('exit', close);
+  const release = cleanUpOnExit(close);
   return { directory, fresh: join(directory, 'new'), close };
 }
 

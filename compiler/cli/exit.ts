@@ -1,8 +1,7 @@
 // Handles abnormal exits: system errors, internal errors and signals.
 
-import { readFileSync } from 'node:fs';
-import { constants } from 'node:os';
 import { createDiagnostic } from '../diagnostics/diagnostic.ts';
+import { cleanUpOnExit } from '../io/cleanup.ts';
 import { getErrorMessage, isSystemError } from '../io/read.ts';
 import { type OutputOptions, printReport } from './output.ts';
 
@@ -55,24 +54,7 @@ export function watchOutput(): void {
   process.stderr.on('error', () => {});
 }
 
-/** Exits with 128 plus the signal number. Exit handlers do the cleanup. */
+/** As the first process of a container, plan receives only the signals that it catches. */
 export function watchSignals(): void {
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
-    if (isIgnored(constants.signals[signal])) continue;
-    process.once(signal, () => {
-      process.stderr.write(`plan: stopped by ${signal}; incomplete output was removed\n`);
-      process.exit(128 + constants.signals[signal]);
-    });
-  }
-}
-
-/** Whether the parent ignores the signal, as nohup does. Only detectable on Linux. */
-function isIgnored(number: number): boolean {
-  try {
-    const status = readFileSync('/proc/self/status', 'utf8');
-    const mask = /^SigIgn:\s*([0-9a-f]+)$/mu.exec(status)?.[1] ?? '0';
-    return ((BigInt(`0x${mask}`) >> BigInt(number - 1)) & 1n) === 1n;
-  } catch {
-    return false;
-  }
+  if (process.pid === 1) cleanUpOnExit(() => {});
 }

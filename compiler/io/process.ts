@@ -2,6 +2,7 @@
 
 import { $ } from 'zx/core';
 import { quoteShellWord } from '../text/shell-quote.ts';
+import { cleanUpOnExit } from './cleanup.ts';
 
 export interface ProcessResult {
   readonly stdout: string;
@@ -53,9 +54,9 @@ export async function runProcess(
       if (bytes > maxOutputBytes) killGroup('printed more than 64 MiB');
     });
   }
-  running.add(killGroup);
+  const release = cleanUpOnExit(() => killGroup('interrupted'));
   const { stdout, stderr, exitCode, signal, cause } = await child;
-  running.delete(killGroup);
+  release();
   clearTimeout(timer);
   return {
     stdout,
@@ -64,8 +65,3 @@ export async function runProcess(
     failure: failure ?? cause?.message ?? (signal === null ? null : `killed by ${signal}`),
   };
 }
-
-const running = new Set<(reason: string) => void>();
-process.on('exit', () => {
-  for (const killGroup of running) killGroup('interrupted');
-});

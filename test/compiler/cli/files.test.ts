@@ -15,6 +15,7 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
@@ -348,6 +349,20 @@ describe('signals', () => {
     expect(hidden()).toEqual([]);
     expect(existsSync(join(place, 'stopped'))).toBe(false);
   });
+
+  // A caught signal would have to wait for the end of a computation, so none may be caught here.
+  test.each([['diff', '.'], ['validate']])(
+    'with nothing to clean up, SIGINT itself ends plan %s',
+    async (...command) => {
+      const pipe = join(place, `pipe-${command[0]}`);
+      spawnSync('mkfifo', [pipe]);
+      const child = spawn(process.execPath, [cli, ...command, pipe], { cwd: place });
+      const writer = await open(pipe, 'w');
+      child.kill('SIGINT');
+      expect(await once(child, 'close')).toEqual([null, 'SIGINT']);
+      await writer.close();
+    },
+  );
 
   test('the next run cleans up after a killed one, but a concurrent run does not', {
     tags: ['exhaustive'],
