@@ -10,11 +10,17 @@ export interface ListEdit {
   readonly after: string | null;
 }
 
-/** A script is null on the side that does not have it. Lines are ignored, because any edit moves them. */
-export function diffChangeLists(old: string | null, now: string | null): readonly ListEdit[] {
+/**
+ * A script is null on the side that does not have it. Lines are ignored, because any edit moves them.
+ * Returns null if the lists cannot be compared.
+ */
+export function diffChangeLists(
+  old: string | null,
+  now: string | null,
+): readonly ListEdit[] | null {
   const [before, after] = [old, now].map((text) => (text === null ? [] : readChangeList(text)));
   // The scripts of earlier releases list nothing, although they change just as much.
-  if (before === undefined || after === undefined) return [];
+  if (before === undefined || after === undefined) return null;
   const [oldSteps, newSteps] = [indexByText(before), indexByText(after)];
   return [
     ...[...oldSteps]

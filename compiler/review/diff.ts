@@ -45,6 +45,8 @@ export interface Difference {
   readonly absent: readonly string[];
   /** In the lists of what the scripts change. */
   readonly changes: readonly Change[];
+  /** Scripts that differ, but are missing from `changes` because an earlier release gave them no list. */
+  readonly unlisted: readonly string[];
   readonly values: readonly ValueDifference[];
   readonly scripts: readonly Change[];
   /** Scripts of the same role and host whose path differs. */
@@ -91,9 +93,12 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
   const pairs = pairScripts(old, now);
   const renamed = pairs.filter(({ oldPath, path }) => oldPath !== path);
   const renumber = createRenumberer(renamed);
+  const unlisted: string[] = [];
   for (const { oldPath, path } of pairs) {
     const before = textOf(old, oldPath);
-    for (const edit of diffScript(path, before && renumber(before, path), textOf(now, path))) {
+    const edits = diffScript(path, before && renumber(before, path), textOf(now, path));
+    if (!edits.hasLists) unlisted.push(path);
+    for (const edit of edits.all) {
       const owners =
         edit.part === 'changes' ? [] : values.filter(({ change }) => explains(change, edit));
       for (const owner of owners) {
@@ -135,7 +140,7 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
     files: fileChanges(old, now),
   };
   const same = Object.values(difference).every((list) => list.length === 0);
-  return { same, absent: [...absent], ...difference };
+  return { same, absent: [...absent], unlisted, ...difference };
 }
 
 interface ScriptPair {
@@ -251,12 +256,11 @@ function valuePattern(value: string): RegExp {
 }
 
 /** Where two scripts of one role and host differ. */
-function diffScript(path: string, old: string | null, now: string | null): readonly ScriptEdit[] {
-  if (old === now) return [];
-  const listEdits = diffChangeLists(old, now).map(
-    (edit): ScriptEdit => ({ part: 'changes', ...edit }),
-  );
-  return [...listEdits, ...diffCode(path, old, now)];
+function diffScript(path: string, old: string | null, now: string | null) {
+  if (old === now) return { hasLists: true, all: [] };
+  const listEdits = diffChangeLists(old, now);
+  const changes = (listEdits ?? []).map((edit): ScriptEdit => ({ part: 'changes', ...edit }));
+  return { hasLists: listEdits !== null, all: [...changes, ...diffCode(path, old, now)] };
 }
 
 function diffCode(path: string, old: string | null, now: string | null): readonly ScriptEdit[] {

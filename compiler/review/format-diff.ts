@@ -15,7 +15,10 @@ export function formatDiff(difference: Difference): string {
       ...textsOf(change),
     ]);
   const groups: readonly (readonly [string, readonly string[]])[] = [
-    ['What the scripts change', formatListChanges(difference.changes)],
+    [
+      'What the scripts change',
+      [...formatUnlisted(difference.unlisted), ...formatListChanges(difference.changes)],
+    ],
     ['Values', values.map(valueLine)],
     [
       'Scripts',
@@ -39,6 +42,14 @@ export function formatDiff(difference: Difference): string {
     .filter(([, all]) => all.length > 0)
     .map(([title, all]) => `${title}\n${all.map((line) => `  ${line}\n`).join('')}`);
   return [...found, ...(without === '' ? [] : [`Compared${without.slice(1)}.\n`])].join('\n');
+}
+
+function formatUnlisted(scripts: readonly string[]): readonly string[] {
+  if (scripts.length === 0) return [];
+  return [
+    `cannot be compared in ${formatScriptList(scripts)}, because an earlier release wrote no list of changes`,
+    'read the whole list instead: run "plan review" on the newer bundle',
+  ];
 }
 
 /** Groups the added and removed changes by the scripts that have them. */
