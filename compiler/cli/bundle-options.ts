@@ -97,7 +97,7 @@ export function formatBundleResult(result: NonNullable<CompileResult['result']>)
       plans.length > 1 ? `possible recovery hosts: ${hosts}` : `recovery host ${hosts}: ${because}`,
     ]);
   lines.push(
-    `${directory}: ${pluralize(scripts, 'script')}, ${pluralize(files, 'file')}, ${stateLabels[result.state]}${describeAbsentHosts(result.absent)}`,
+    `${directory}: ${pluralize(scripts, 'per-host script')}, ${pluralize(files, 'file')}, ${stateLabels[result.state]}${describeAbsentHosts(result.absent)}`,
   );
   if (result.replaced !== null) lines.push(...formatReplaced(result.replaced, directory));
   lines.push(

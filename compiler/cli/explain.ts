@@ -17,7 +17,7 @@ import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } 
 export function explainCommand(): Command {
   const command = new Command('explain')
     .description('Explain a diagnostic code, or list the steps of a plan.')
-    .argument('[what]', 'a code such as INV034, a word from its title, or a plan.json');
+    .argument('[what]', 'a code such as INV034, a word from its title, a bundle or a plan.json');
   return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan explain': 'list all codes',
@@ -68,8 +68,10 @@ async function listCodes(
   }
 }
 
-async function explainPlan(file: string, options: OutputOptions): Promise<void> {
-  const { readPlanFile } = await import('../pipeline/compile.ts');
+/** A pre-incident bundle has a plan for each recovery host. This explains the first, and names the others. */
+async function explainPlan(path: string, options: OutputOptions): Promise<void> {
+  const { listPlanFiles, readPlanFile } = await import('../pipeline/compile.ts');
+  const [file = path, ...others] = listPlanFiles(path);
   const read = await readPlanFile(file);
   if (!read.ok) {
     await printReport(read.report, options);
@@ -83,6 +85,7 @@ async function explainPlan(file: string, options: OutputOptions): Promise<void> 
   if (!(await printReport({ exit: 0, diagnostics: [], result }, options))) return;
   print(`${read.plan.name}: ${read.plan.quorum.words}\n`);
   for (const row of result) print(formatStep(row));
+  if (others.length > 0) print(`\nFor another recovery host, explain: ${others.join(', ')}\n`);
 }
 
 function formatStep({ guide, title, scripts, because }: GuideRow): string {

@@ -71,7 +71,7 @@ export function initCommand(): Command {
     },
     remark:
       'It never overwrites a file. On a terminal, it asks for the values that it cannot detect.\n' +
-      'Otherwise they become placeholders that begin with "??", which "plan compile" rejects.',
+      'Otherwise they become placeholders that begin with "??", which "plan compile" rejects unless the key is optional.',
   });
 }
 

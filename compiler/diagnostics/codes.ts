@@ -236,7 +236,7 @@ export const codes = {
     'A backup contains the cluster CA key and the credentials stored in etcd. Anyone who can read the rsync or rclone destination can impersonate a host.',
     'Create a key with "age-keygen -o KEYFILE", add its public key to before.recipients, and store KEYFILE outside the cluster.',
   ),
-  INV059: warning(
+  INV059: note(
     'the off-host target is a local directory',
     'rsync and rclone take a target without a colon for a directory on the same machine, so "backup@example.com" or "s3/acme" never leaves the server. Write USER@HOST:DIRECTORY for rsync and REMOTE:PATH for rclone. An absolute path is accepted for a mounted share.',
   ),
@@ -251,6 +251,22 @@ export const codes = {
   INV062: note(
     'no backup leaves the servers',
     'Every server keeps its own backups, which is enough while one of them survives. If all are lost, only a copy elsewhere can restore the Control Plane. Set before.rsync or before.rclone, or let other backup software collect plan-recovery/snapshots/encrypted/.',
+  ),
+  INV063: note(
+    'an optional question of "plan init" is still open',
+    'swarm.stackFile, before.rsync, before.rclone and before.recipients are unset for as long as they hold a placeholder. Answer the question, or write null to decline it.',
+  ),
+  INV064: note(
+    'a path ends with a space',
+    'The scripts use a path exactly as it is written. A space at its end is almost always left over from copying it.',
+  ),
+  INV065: note(
+    'the off-host target is written as a URL',
+    'The only URL that rsync knows is rsync://HOST/MODULE. It takes "ssh://HOST/PATH" for a path on a host named "ssh", and rclone takes "s3://BUCKET" for a path on a remote named "s3". Write USER@HOST:DIRECTORY for rsync and REMOTE:PATH for rclone.',
+  ),
+  INV066: error(
+    'the cluster is too large',
+    'An inventory may have up to 1,000 hosts, of which up to 32 are servers. Every host has its own scripts, and a pre-incident bundle has all of them once for each server.',
   ),
   PLAN001: error(
     'the plan file is not JSON',
@@ -382,6 +398,10 @@ export const codes = {
   INIT006: error(
     'the cluster has changed since the inventory',
     '"plan init --check" compares the hosts that GET /v1/hosts lists with those of the inventory: IDs, orchestrator, modes, data directories and first addresses. With --from it also compares the scheme and the API port of that host. It lists the settings that it could not compare.',
+  ),
+  INIT007: error(
+    'the sources describe different clusters',
+    '"plan init" combines the API, a saved list of hosts and a stack file only if they have a host in common: one with the same ID and, where both state them, a shared address.',
   ),
   BUN030: error(
     'directory or archive is not a bundle',

@@ -72,8 +72,8 @@ export function sh(value: unknown): string {
   return `'${inside}'`;
 }
 
-// In single quotes, ShellCheck takes $, backticks, typographic quotes and a final backslash for mistakes.
-const needsEscaping = /'|[\\$`\u2018-\u201b]*[$`\u2018-\u201b]|\\+(?='|$)/gu;
+// In single quotes, ShellCheck takes a leading ~, $, backticks, typographic quotes and a final backslash for mistakes.
+const needsEscaping = /^~|'|[\\$`\u2018-\u201b]*[$`\u2018-\u201b]|\\+(?='|$)/gu;
 
 /** A value as `sh` quotes it. */
 export const quotedValue = /'(?:[^']|'\\''|'"[^"]*"')*'/gu;

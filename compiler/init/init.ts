@@ -15,6 +15,7 @@ import {
 } from '../diagnostics/result.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import { inventorySchema } from '../inventory/schema.ts';
+import { isOpenQuestion } from '../inventory/unanswered.ts';
 import { getErrorCode, getErrorMessage, inputName, readInputText } from '../io/read.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 import { type Access, readApiFacts } from './api.ts';
@@ -23,6 +24,7 @@ import { exampleInventory } from './example.ts';
 import type { Facts } from './facts.ts';
 import { readHostFacts } from './hosts.ts';
 import { buildInventory } from './merge.ts';
+import { checkSameCluster } from './same-cluster.ts';
 import { readStackFacts } from './stack.ts';
 
 /** The sources and the output file. Without any source, the example is written. */
@@ -66,14 +68,16 @@ export async function initInventory(
     const isInvalidSource = problems.every(({ code }) => code === 'INIT002' || code === 'INIT003');
     return { ...(isInvalidSource ? reportProblems(problems) : reportCannotRun(problems)), sources };
   }
+  const mismatches = checkSameCluster(facts);
+  if (mismatches.length > 0) return reportProblems(mismatches);
   const inventory = facts.length === 0 ? null : buildInventory(facts, request);
   const text =
     inventory === null
       ? exampleInventory
       : await complete(`${JSON.stringify(inventory, null, 2)}\n`);
   const parsed = parseInventory(text, out);
-  const questions = parsed.diagnostics.filter(({ code }) => code === 'INV061');
-  const diagnostics = parsed.diagnostics.filter(({ code }) => code !== 'INV061');
+  const questions = parsed.diagnostics.filter(isOpenQuestion);
+  const diagnostics = parsed.diagnostics.filter((each) => !isOpenQuestion(each));
   try {
     createFile(out, text);
   } catch (error) {

@@ -1,6 +1,7 @@
 // Asks the user for the values that `plan init` could not detect.
 
 import { applyEdits, modify } from 'jsonc-parser';
+import type { Code } from '../diagnostics/codes.ts';
 import type { Diagnostic } from '../diagnostics/diagnostic.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import { getPlaceholderHint } from '../inventory/placeholder.ts';
@@ -68,9 +69,14 @@ function parseAnswer(answer: string, { path, isList }: Question): unknown {
   return isList ? [answer] : answer;
 }
 
+/** Only notes in a file, which has to keep passing --strict. A person can correct them at once. */
+const likelyMistakes: readonly Code[] = ['INV059', 'INV065'];
+
 function listProblems(text: string): readonly Diagnostic[] {
   const { diagnostics } = parseInventory(text, 'inventory');
-  return diagnostics.filter(({ code, severity }) => code !== 'INV061' && severity !== 'note');
+  return diagnostics.filter(({ code, severity }) =>
+    severity === 'note' ? likelyMistakes.includes(code) : code !== 'INV061',
+  );
 }
 
 /** Such as `swarm.stack`, or `ports.api of host-2`. */

@@ -218,13 +218,10 @@ function readConstraints(placement: unknown): readonly string[] {
   return Array.isArray(constraints) ? constraints.map(readScalar) : [];
 }
 
-function usesConfigFile({ command, configs }: Values): boolean {
-  const words = Array.isArray(command)
-    ? command.map(readScalar)
-    : readScalar(command).split(/\s+/u);
-  return (
-    configs !== undefined || words.some((word) => /^(-c|--config|--config-path)(=|$)/u.test(word))
-  );
+/** `sh -c` counts too, because its script may set anything. */
+function usesConfigFile({ entrypoint, command, configs }: Values): boolean {
+  const line = [entrypoint, command].flat().map(readScalar).join(' ');
+  return configs !== undefined || /(?:^|[\s"'])(?:-c|--config)/u.test(line);
 }
 
 function readScalar(value: unknown): string {

@@ -59,3 +59,10 @@ function isHostList(value: unknown): boolean {
   const [first]: readonly unknown[] = value;
   return isObject(first) && 'orchestrator' in first && 'data_dir' in first;
 }
+
+/** Recognizes an inventory that is written in another language than JSON. */
+export function detectOtherLanguage(text: string): 'YAML' | 'TOML' | null {
+  if (/^\s*\{/mu.test(text.slice(0, text.search(/cluster|hosts/u)))) return null;
+  if (/^["']?(?:cluster|hosts)["']?:(?:\s|$)/mu.test(text)) return 'YAML';
+  return /^(?:cluster *=|\[\[hosts\]\])/mu.test(text) ? 'TOML' : null;
+}

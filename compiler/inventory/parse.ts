@@ -15,7 +15,12 @@ import { fail, type Result } from '../diagnostics/result.ts';
 import { asRecord, isObject } from '../io/json.ts';
 import { describeCharacter, findUnusualCharacter, truncate } from '../text/characters.ts';
 import { canonicalAddress } from './address.ts';
-import { type DetectedFileType, detectJsonType, detectTextType } from './file-type.ts';
+import {
+  type DetectedFileType,
+  detectJsonType,
+  detectOtherLanguage,
+  detectTextType,
+} from './file-type.ts';
 import {
   initHint,
   type JsonDocument,
@@ -44,6 +49,7 @@ import {
   swarmObject,
   systemdObject,
 } from './schema.ts';
+import { skipOptionalQuestions } from './unanswered.ts';
 
 export interface ParsedInventory {
   readonly inventory: Inventory;
@@ -74,7 +80,10 @@ export function parseInventory(
   const document = readJson(text, file);
   const other = document.broken ? detectTextType(text, file) : detectJsonType(document.value, file);
   if (other !== null) return fail(wrongFile(other, file));
+  const language = document.broken ? detectOtherLanguage(text) : null;
+  if (language !== null) return fail(wrongLanguage(language, file));
   if (document.broken) return { ok: false, diagnostics: sortDiagnostics(document.diagnostics) };
+  const skipped = skipOptionalQuestions(document, file);
   tidyPastedValues(document.value);
   applySystemdDefaults(document.value);
   let checked = inventoryObject.safeParse(document.value);
@@ -89,6 +98,7 @@ export function parseInventory(
     : extractValidDraft(document.value, lost);
   const diagnostics = sortDiagnostics([
     ...document.diagnostics,
+    ...skipped,
     ...issues.flatMap((issue) => describeIssue(issue, document, file)),
     ...checkInventoryRules(draft, file, document.locate).filter(
       ({ code }) => !irrelevant.has(code),
@@ -128,6 +138,14 @@ function wrongFile({ what, command }: DetectedFileType, file: string): Diagnosti
     what: `this is ${what}, not an inventory`,
     why: 'Another command reads it.',
     remedy: `Use: ${command}`,
+  });
+}
+
+function wrongLanguage(language: string, file: string): Diagnostic {
+  return createDiagnostic('INV001', [file, { line: 1, column: 1 }], {
+    what: `this looks like ${language}, but an inventory has to be JSON`,
+    why: 'Nothing else can be checked until the file is valid JSON.',
+    remedy: `Convert it to JSON, which may have // comments here. ${initHint}`,
   });
 }
 
@@ -321,9 +339,11 @@ function describeIssue(issue: Issue, document: JsonDocument, file: string): read
       const limit =
         issue.code === 'too_small' ? `at least ${issue.minimum}` : `at most ${issue.maximum}`;
       if (typeof value === 'number') return [report('INV012', outOfRange(label, value, limit))];
+      // zod also measures a string that stands in place of a list, whose type it has already reported.
+      if (!Array.isArray(value)) return [];
       return [
         report('INV013', {
-          what: `${label} has ${Array.isArray(value) ? value.length : 'too many or too few'} elements`,
+          what: `${label} has ${value.length} elements`,
           why: `It must have ${limit}.`,
           remedy:
             issue.code === 'too_small' ? 'Add the missing elements.' : 'Remove some elements.',

@@ -593,7 +593,8 @@ export const inventoryObject = strict({
     .array(hostObject)
     .min(1)
     .meta({
-      description: 'Every host of the cluster, server and client, alive and lost.',
+      description:
+        'Every host of the cluster, server and client, alive and lost. At most 1,000, of which at most 32 are servers.',
       examples: [[{ id: 'host-1', addresses: ['10.0.0.1'], mode: 'server' }]],
     }),
   recovery: recoveryObject,

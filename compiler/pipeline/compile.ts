@@ -3,7 +3,7 @@
 import { dirname, join } from 'node:path';
 import { emitBundle, emitPlanBundle, withTools } from '../bundle/bundle.ts';
 import { type DeliveredBundle, type Destination, deliverBundle } from '../bundle/deliver.ts';
-import { inferCompileOptions } from '../bundle/detect.ts';
+import { findPlans, inferCompileOptions } from '../bundle/detect.ts';
 import { exists } from '../bundle/tree.ts';
 import type { Checks } from '../check/check.ts';
 import { assessQuorum, listRecoveryCandidates } from '../cluster/quorum.ts';
@@ -159,7 +159,14 @@ export async function emitFromPlan(
 /** A file that cannot be read and one that is invalid end the command with different statuses. */
 type FileResult<Success> = Result<Success, { report: Report<never> }>;
 
+/** Lists the plan.json files of a bundle directory. Any other path has none. */
+export function listPlanFiles(path: string): readonly string[] {
+  return [...findPlans(path).keys()].map((folder) => join(path, folder, 'plan.json'));
+}
+
 export async function readPlanFile(file: string): Promise<FileResult<{ plan: Plan }>> {
+  const inside = listPlanFiles(file);
+  if (inside.length > 0) return { ok: false, report: reportCannotRun([notOnePlan(file, inside)]) };
   const input = await readInputText(file, planLimit);
   if (!input.ok) return { ok: false, report: reportCannotRun(input.diagnostics) };
   // The schema of a plan is large, and compiling an inventory does not need it.
@@ -180,6 +187,14 @@ async function readInventoryOfPlan(
   const { isCompiledFrom } = await import('../plan/source.ts');
   if (isCompiledFrom(plan, input.text, file)) return input;
   return { ok: false, report: reportProblems([foreignInventory(file, planFile)]) };
+}
+
+function notOnePlan(directory: string, plans: readonly string[]): Diagnostic {
+  return createDiagnostic('BUN001', directory, {
+    what: `${directory} cannot be read: it is a directory`,
+    why: 'The command needs one plan.',
+    remedy: `Specify a file in it: ${plans.join(' or ')}.`,
+  });
 }
 
 function foreignInventory(file: string, plan: string): Diagnostic {

@@ -1,8 +1,9 @@
 // Extracts the start and end of each run from plan-recovery/log, whose lines are `TIME  SCRIPT  MESSAGE`.
 
+import { actions } from '../plan/names.ts';
 import type { Entry } from './entry.ts';
 
-const logLine = /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d[+-]\d{4}) {2}(\S+-on-(\S+)\.sh) {2}(.*)$/gmu;
+const logLine = /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d[+-]\d{4}) {2}(\S+-on-\S+\.sh) {2}(.*)$/gmu;
 
 interface LoggedRun {
   readonly script: string;
@@ -56,9 +57,12 @@ export function parseLog(text: string): readonly Entry[] {
 function splitRuns(text: string): readonly LoggedRun[] {
   const runs: LoggedRun[] = [];
   const open = new Map<string, LoggedRun>();
-  for (const [, day, clock, script = '', host = '', message = ''] of text.matchAll(logLine)) {
+  const lines = [...text.matchAll(logLine)];
+  const hosts = mapHosts([...new Set(lines.map(([, , , script = '']) => script))]);
+  for (const [, day, clock, script = '', message = ''] of lines) {
     const time = `${day}T${clock}`;
     if (Number.isNaN(Date.parse(time))) continue;
+    const host = hosts.get(script) ?? '';
     const args = /^All checks passed: (.*)/u.exec(message)?.[1];
     const run: LoggedRun | undefined =
       args === undefined ? open.get(script) : { script, host, time, arguments: args, messages: [] };
@@ -75,6 +79,24 @@ function splitRuns(text: string): readonly LoggedRun[] {
     }
   }
   return runs;
+}
+
+const ownHost = new RegExp(
+  `^(?:.*/)?(?:\\d+-)?(?:${Object.values(actions).join('|')})-on-(.+)\\.sh$`,
+  'u',
+);
+
+/**
+ * Maps each script to the host that it ran on. An id may contain `-on-`, which makes `remove-A-on-B` ambiguous.
+ * The scripts that name only one host decide it.
+ */
+function mapHosts(scripts: readonly string[]): ReadonlyMap<string, string> {
+  const known = scripts.flatMap((script) => ownHost.exec(script)?.[1] ?? []);
+  const findHost = (script: string) =>
+    ownHost.exec(script)?.[1] ??
+    known.find((host) => script.endsWith(`-on-${host}.sh`)) ??
+    script.replace(/^.*-on-|\.sh$/gu, '');
+  return new Map(scripts.map((script) => [script, findHost(script)]));
 }
 
 /** Reads the plan and incident from the first mention of plan-recovery/PLAN-N. */

@@ -140,10 +140,10 @@ try {
   );
   process.stdout.write('\n');
 
-  for (const clients of [10, 100, 1000]) {
-    const cost = measure(clients === 1000 ? 3 : rounds, compile(cluster(clients), '--no-lint'));
+  for (const clients of [10, 100, 997]) {
+    const cost = measure(clients === 997 ? 3 : rounds, compile(cluster(clients), '--no-lint'));
     const each = ((cost.seconds - unchecked.seconds) / clients) * 1000;
-    const goal = clients === 1000 ? ' (goal: 3 s, 256 MiB)' : '';
+    const goal = clients === 997 ? ' (goal: 3 s, 256 MiB)' : '';
     row(`${clients} client hosts, without checks`, cost, `${each.toFixed(2)} ms for each${goal}`);
   }
 } finally {

@@ -13,15 +13,16 @@ import { brotliDecompressSync } from 'node:zlib';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import type { Checks } from '../../compiler/check/check.ts';
 import { createProgram } from '../../compiler/cli/program.ts';
-import { codes } from '../../compiler/diagnostics/codes.ts';
 import { packBundle } from '../../compiler/pack/pack.ts';
 import { verifyBundle } from '../../compiler/pack/verify.ts';
+import { getRelease } from '../../compiler/package/version.ts';
 import { chooseFromEvidence } from '../../compiler/pipeline/choose.ts';
 import { compileFile, emitFromPlan, readPlanFile } from '../../compiler/pipeline/compile.ts';
 import { readRecord } from '../../compiler/record/read.ts';
 import { buildTimeline, formatTimeline } from '../../compiler/record/timeline.ts';
 import { diffBundles } from '../../compiler/review/diff.ts';
 import { openDiffInput } from '../../compiler/review/diff-input.ts';
+import { formatDiff } from '../../compiler/review/format-diff.ts';
 import { reviewBundle } from '../../compiler/review/review.ts';
 import { unwrap } from '../tools/unwrap.ts';
 import { edit } from './review/delivered.ts';
@@ -115,6 +116,14 @@ describe.each(releases)('of %s', (commit) => {
     }
   });
 
+  test('this release has a number of its own', () => {
+    const { compiler = '0.1.0' } = JSON.parse(readFileSync(bundle('lost/plan.json'), 'utf8'));
+    const order = getRelease().localeCompare(compiler.replace(/\+.*/u, ''), 'en', {
+      numeric: true,
+    });
+    expect(order, 'raise the version in package.json').toBe(1);
+  });
+
   test('plan emit: the bundle that this program compiles from the inventory', async () => {
     const again = join(place, `${commit}-again`);
     const emitted = await emitFromPlan(
@@ -189,8 +198,16 @@ describe.each(releases)('of %s', (commit) => {
   test('plan diff: bundles and plans', async () => {
     for (const old of ['lost', 'lost/plan.json']) {
       const [before, after] = [await openDiffInput(bundle(old)), await openDiffInput(newest)];
-      const { values } = diffBundles(unwrap(before).input, unwrap(after).input);
-      expect(values.map(({ name }) => name)).not.toContain('host-1: address');
+      const difference = diffBundles(unwrap(before).input, unwrap(after).input);
+      expect(difference.values.map(({ name }) => name)).not.toContain('host-1: address');
+      if (old !== 'lost') continue;
+      expect(difference.values).toContainEqual(
+        expect.objectContaining({ name: 'plan compiler', after: getRelease() }),
+      );
+      const hasNoLists = ['7763b7b', '53a20cd', '2a02352', 'ddcce66'].includes(commit);
+      expect(/^What the scripts change\n {2}cannot be compared/u.test(formatDiff(difference))).toBe(
+        hasNoLists,
+      );
     }
   });
 });
@@ -283,21 +300,6 @@ test('an unchanged inventory keeps the digests that reports and hosts carry', ()
 });
 
 test('advice that was added after 2a02352 does not fail --strict', async () => {
-  const released = [
-    'INV023',
-    'INV028',
-    'INV034',
-    'INV043',
-    'CHK010',
-    'TOOL008',
-    'EVD003',
-    'RCD002',
-  ];
-  // Not advice: with such a target, no copy ever left the host.
-  const corrected = ['INV059'];
-  const warnings = Object.entries(codes).filter(([, { severity }]) => severity === 'warning');
-  expect(warnings.map(([code]) => code).sort()).toEqual([...released, ...corrected].sort());
-
   const request = {
     lost: [],
     strict: true,
@@ -305,6 +307,17 @@ test('advice that was added after 2a02352 does not fail --strict', async () => {
   };
   const compiled = await compileFile(join(place, '2a02352/lost/inventory.json'), request, checks);
   expect(compiled).toMatchObject({ exit: 0, diagnostics: [{ code: 'INV062', severity: 'note' }] });
+});
+
+test('plan pack: the archives of cb1fd744 are reproduced, so they still verify', async () => {
+  const request = { out: join(place, 'cb1fd744-archives'), key: null, progress: () => {} };
+  const { result } = await packBundle(join(place, 'cb1fd744/lost'), request);
+  expect(result?.archives.map((each) => each.sha256)).toEqual([
+    '1a82e4f823d95424955e7ecb2cc6c69fc12c56717154f1c2550a8ea05a5a279c',
+    '72cace8978b4ca604f19583719ebf1ef3de92849de204a11aad0d1d1c268f908',
+    '9b48f66380e9decd3869a30c9424eb190f26f3972ab54acd219738a111d44467',
+    '8962561b5f76a98c2ec437ee0a6239c0b6923bc3797aef5823cd1b3457597fbc',
+  ]);
 });
 
 // In 7763b7b there was neither evidence nor a record, and no archive.

@@ -6,9 +6,11 @@ import { networkRules } from './network.ts';
 import { orchestratorRules } from './orchestrator.ts';
 import { pathRules } from './paths.ts';
 import { quorumRules } from './quorum.ts';
+import { sizeRules } from './size.ts';
 import { snapshotRules } from './snapshot.ts';
 
 const rules = [
+  ...sizeRules,
   ...identityRules,
   ...networkRules,
   ...orchestratorRules,

@@ -22,6 +22,7 @@ export const pathRules: readonly Rule[] = [
   checkPathsOnDisk,
   checkPathsSurviveRecovery,
   checkPathsAreFiles,
+  checkTrailingSpaces,
 ];
 
 /** A data directory must not be or contain a system directory. */
@@ -140,4 +141,19 @@ function checkPathsAreFiles(draft: Draft, report: Reporter): readonly Diagnostic
         }),
       ];
     });
+}
+
+function checkTrailingSpaces(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const dataDirectories = draft.hosts.map(
+    ({ index, dataDirectory = '' }) => [['hosts', index, 'dataDirectory'], dataDirectory] as const,
+  );
+  return [...dataDirectories, ...listFilePaths(draft)]
+    .filter(([, value]) => value.endsWith(' '))
+    .map(([path, value]) =>
+      report('INV064', path, {
+        what: `the path "${value}" ends with a space`,
+        why: 'The scripts would look for a name that ends with that space.',
+        remedy: 'Remove the space, unless the name really has it.',
+      }),
+    );
 }

@@ -18,6 +18,7 @@ export const snapshotRules: readonly Rule[] = [
   checkTotalLoss,
   checkSnapshotLocation,
   checkBackupTargets,
+  checkBackupUrls,
   checkBackupEncryption,
   checkExampleRecipient,
 ];
@@ -127,6 +128,20 @@ function checkBackupTargets({ before, hosts }: Draft, report: Reporter): readonl
       what: `before.${tool} is ${target}, which is a directory on the server itself`,
       why: 'The copies would be lost together with the server.',
       remedy: `Write ${targetForms[tool]}, with a colon, or the absolute path of a mounted share.`,
+    });
+  });
+}
+
+function checkBackupUrls({ before }: Draft, report: Reporter): readonly Diagnostic[] {
+  return (['rsync', 'rclone'] as const).flatMap((tool) => {
+    const [, scheme] = /^([a-z][a-z0-9+]*):\/\//iu.exec(before[tool] ?? '') ?? [];
+    if (scheme === undefined || (tool === 'rsync' && scheme.toLowerCase() === 'rsync')) return [];
+    return report('INV065', ['before', tool], {
+      what: `before.${tool} is written as a URL`,
+      why: `${tool} takes it for a path on a ${tool === 'rsync' ? 'host' : 'remote'} named "${scheme}".`,
+      remedy: /ssh|sftp|scp/iu.test(scheme)
+        ? `Set before.rsync to ${targetForms.rsync}. A port belongs in root's SSH configuration.`
+        : `Create a remote with "sudo rclone config" on each server, and set before.rclone to ${targetForms.rclone}.`,
     });
   });
 }

@@ -44,6 +44,7 @@ function inventory(value: (n: number) => string): string {
     notes: value(0),
     swarm: { stackFile: path(10), dockerSocket: `/run/${value(11)}.sock` },
     api: { scheme: 'https', caCert: path(12), clientCert: path(13), clientKey: path(14) },
+    before: { rsync: '~/backups' },
     hosts: [
       host(1, 'alive'),
       host(2, 'returning'),

@@ -46,7 +46,7 @@ describe('plan compile', () => {
     const args = ['--lost', 's-1,s-2,s-3', '--no-lint'];
     const ran = plan(['compile', 'some where/inventory.json', ...args]);
     expect(ran).toMatchObject({ status: 0, stderr: '' });
-    expect(ran.stdout).toMatch(/^some where\/acme: \d+ scripts, \d+ files, written$/mu);
+    expect(ran.stdout).toMatch(/^some where\/acme: \d+ per-host scripts, \d+ files, written$/mu);
     expect(readdirSync(folder).sort()).toEqual(['acme', 'inventory.json']);
     // The inventory of a bundle has no such default.
     const again = plan(['compile', 'acme/inventory.json', ...args], { cwd: folder });
@@ -54,7 +54,7 @@ describe('plan compile', () => {
     expect(again.stderr).toContain('error[BUN006]: this is inside the bundle ');
     expect(readdirSync(join(folder, 'acme'))).not.toContain('acme');
     const here = plan(['compile', 'inventory.json', ...args], { cwd: folder });
-    expect(here.stdout).toMatch(/^acme: \d+ scripts, \d+ files, unchanged$/mu);
+    expect(here.stdout).toMatch(/^acme: \d+ per-host scripts, \d+ files, unchanged$/mu);
   });
 
   test('says where a replaced bundle was moved', () => {
@@ -65,11 +65,23 @@ describe('plan compile', () => {
     expect(ran.stdout).toMatch(
       /^replaced the bundle sha256:[0-9a-f]{12}…; .* the old one, which is now sub\/hurry\.replaced-1$/mu,
     );
+    expect(ran.stdout).toContain('\nsee what changed: plan diff sub/hurry.replaced-1 sub/hurry\n');
     const { result } = JSON.parse(plan([...compile, '--lost', 's-3,s-4,s-5', '--json']).stdout);
     expect(result.replaced).toEqual({
       manifest: expect.stringMatching(/^[0-9a-f]{64}$/u),
       keptAs: 'hurry.replaced-2',
     });
+  });
+
+  test('plan explain takes the bundle, and plan emit names the plans in it', () => {
+    plan(['compile', 'alone.json', '--out', 'whole', '--no-lint']);
+    expect(plan(['explain', 'whole'])).toMatchObject({
+      status: 0,
+      stdout: expect.stringMatching(/^acme-s-1: /u),
+    });
+    expect(plan(['emit', 'whole', '--out', 'part']).stderr).toContain(
+      'fix: Specify a file in it: whole/s-1/plan.json.',
+    );
   });
 
   test('--strict: a warning is an error, and nothing is written', () => {
@@ -84,14 +96,14 @@ describe('plan compile', () => {
   });
 });
 
-test('records the release and commit in the plan and on the first page', {
+test('--version has the release and the commit, and a bundle has only the release', {
   tags: ['exhaustive'],
 }, () => {
-  expect(plan(['--version']).stdout).toMatch(/^\d+\.\d+\.\d+\n$/u);
+  const version = plan(['--version']).stdout.trim();
+  expect(version).toMatch(/^\d+\.\d+\.\d+$/u);
   // As `npm run build` writes it.
   writeFileSync(join(place, 'dist/commit'), '1d3da6353e10\n');
-  const version = plan(['--version']).stdout.trim();
-  expect(version).toMatch(/^\d+\.\d+\.\d+\+1d3da6353e10$/u);
+  expect(plan(['--version']).stdout).toBe(`${version}+1d3da6353e10\n`);
   plan(['compile', 'undeclared.json', '--out', 'versioned', '--no-lint']);
   const text = (path: string) => readFileSync(join(place, 'versioned', path), 'utf8');
   expect(JSON.parse(text('s-1/plan.json')).compiler).toBe(version);
@@ -103,7 +115,11 @@ test('records the release and commit in the plan and on the first page', {
   const check = ['compile', 'undeclared.json', '--check', 'versioned'];
   expect(plan(check)).toMatchObject({ status: 0, stderr: '' });
   rmSync(join(place, 'dist/commit'));
+  expect(plan(check)).toMatchObject({ status: 0, stderr: '' });
+  const manifest = readFileSync(join(place, 'package.json'), 'utf8');
+  writeFileSync(join(place, 'package.json'), manifest.replace(`"${version}"`, '"99.0.0"'));
   const other = plan(check);
+  writeFileSync(join(place, 'package.json'), manifest);
   expect(other.status).toBe(1);
   expect(other.stderr).toContain(`error[BUN020]: versioned was compiled by an earlier release`);
   expect(other.stderr).toContain(`(${version}, `);

@@ -72,6 +72,7 @@ test('lists, parents and indexes may be read', () => {
 test.each([
   ['', "''"],
   ['plain', "'plain'"],
+  ['~/a~', `''"~"'/a~'`],
   ["it's", "'it'\\''s'"],
   ['a$b "c"', String.raw`'a'"\$"'b "c"'`],
   ['a`b', "'a'\"\\`\"'b'"],

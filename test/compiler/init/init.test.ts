@@ -165,7 +165,7 @@ describe('from an API', () => {
     const compiled = plan(['compile', 'from api/inventory.json', '--no-lint']);
     expect(compiled.status).toBe(1);
     expect(compiled.stderr).toMatch(
-      /inventory\.json:\d+:14: error\[INV061\]: before\.rsync is not answered yet\n(.*\n){3} {2}fix: Answer it: where the servers copy/u,
+      /inventory\.json:\d+:14: note\[INV063\]: before\.rsync is not answered yet\n(.*\n){3} {2}fix: Answer it: where the servers copy/u,
     );
 
     const text = answered(read('from api/inventory.json'));
@@ -379,6 +379,27 @@ describe('from files', () => {
     expect(result.questions).toHaveLength(5);
     const parsed = parseInventory(answered(read('both.json')), 'both.json');
     expect(parsed.diagnostics).toEqual([]);
+  });
+
+  test("another cluster's stack file is refused, and nothing is written", () => {
+    writeFileSync(
+      join(place, 'other.yaml'),
+      'services:\n  a:\n    environment: {PGEDGE_HOST_ID: staging-1}\n',
+    );
+    const ran = plan([
+      'init',
+      '--from-hosts',
+      'hosts.json',
+      '--from-stack',
+      'other.yaml',
+      '--out',
+      'no.json',
+    ]);
+    expect(ran.status).toBe(1);
+    expect(ran.stderr).toContain(
+      'error[INIT007]: other.yaml (staging-1) has no host in common with hosts.json (host-1 at 10.0.0.1, and 2 more)',
+    );
+    expect(() => read('no.json')).toThrow();
   });
 
   test('an invalid source is reported with its position, and nothing is written', () => {

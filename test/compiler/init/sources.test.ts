@@ -5,8 +5,10 @@ import { describe, expect, test } from 'vitest';
 import type { Facts } from '../../../compiler/init/facts.ts';
 import { readHostFacts } from '../../../compiler/init/hosts.ts';
 import { buildInventory } from '../../../compiler/init/merge.ts';
+import { checkSameCluster } from '../../../compiler/init/same-cluster.ts';
 import { readStackFacts } from '../../../compiler/init/stack.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { isOpenQuestion } from '../../../compiler/inventory/unanswered.ts';
 import { unwrap } from '../../tools/unwrap.ts';
 
 interface Exchange {
@@ -40,7 +42,7 @@ function merged(...sources: readonly Facts[]) {
   const value = buildInventory(sources, given);
   const { diagnostics } = parseInventory(JSON.stringify(value), 'i.json');
   const questions = diagnostics
-    .filter(({ code }) => code === 'INV061')
+    .filter(isOpenQuestion)
     .map(({ what, remedy }) => `${what.replace(/ is not .*/u, '')}: ${remedy}`);
   return { value: JSON.parse(JSON.stringify(value)), questions, diagnostics };
 }
@@ -109,7 +111,7 @@ describe('GET /v1/hosts', () => {
     expect(value.orchestrator).toBe('systemd');
     expect(JSON.stringify(value)).not.toMatch(/docker|swarm|container/iu);
     expect(questions.join('\n')).toContain('config.json (etcd_server.peer_port, unless');
-    expect(diagnostics.filter(({ code }) => code !== 'INV061')).toEqual([]);
+    expect(diagnostics.filter((each) => !isOpenQuestion(each))).toEqual([]);
     expect(merged(hosts([host]), stack(stackText())).questions[0]).toMatch(/^orchestrator: /u);
   });
 
@@ -243,6 +245,9 @@ describe('a stack file', () => {
 
   test.each([
     ['a configuration file', 'command: run --config-path /etc/cp.json'],
+    ['an entrypoint', 'entrypoint: [/control-plane, run, --config, /cp.json]'],
+    ['a short option', 'command: run -c/cp.json'],
+    ['a shell', `entrypoint: sh -c '. /cp.env && exec /control-plane run'`],
     ['an environment file', 'env_file: cp.env'],
     ['a config of Swarm', 'configs: [cp]'],
   ])('assumes no defaults with settings from %s', (_, line) => {
@@ -411,6 +416,17 @@ describe('several sources', () => {
     const { value } = merged(both()[0], stack(other));
     expect(value.hosts).toHaveLength(1);
     expect(value.notes).toContain('Not in the cluster: host-2 of stack.yaml.');
+  });
+
+  test.each([
+    [{ id: 'host-1', addresses: ['10.0.9.1'] }, ['INIT007']],
+    [{ id: 'host-2' }, ['INIT007']],
+    [{ id: 'host-1', addresses: ['a.example.com', '10.0.0.1'] }, []],
+    [{ id: 'host-1' }, []],
+    [{}, []],
+  ])('a stack whose only host is %j gives %j', (host, want) => {
+    const other: Facts = { source: 'stack.yaml', authority: 'stack', hosts: [host] };
+    expect(checkSameCluster([both()[0], other]).map(({ code }) => code)).toEqual(want);
   });
 
   test('a cluster id chosen by a user becomes the cluster name', () => {

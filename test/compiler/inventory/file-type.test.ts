@@ -73,3 +73,12 @@ test.each(['{"hosts": []}', '[1]', 'null', '{"services": 1}', '{"$schema": "x"}'
     expect(parseInventory(text, 'f').diagnostics.map(({ code }) => code)).not.toContain('INV060');
   },
 );
+
+test.each([
+  ['---\ncluster: acme\nhosts:\n  - { id: a }\n', 'this looks like YAML'],
+  ['# ours\nhosts:\n- id: a\n', 'this looks like YAML'],
+  ['cluster = "acme"\n[[hosts]]\n', 'this looks like TOML'],
+  ['{\ncluster: "acme"\n}', 'not JSON: '],
+])('%j: %s', (text, want) => {
+  expect(parseInventory(text, 'f').diagnostics[0]?.what).toContain(want);
+});

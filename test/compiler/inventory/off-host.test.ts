@@ -26,12 +26,17 @@ test.each<readonly [object, string]>([
   [{ rsync: 'root@[2001:DB8::2]:backups' }, 'note INV062'],
   [{ rsync: 'localhost:backups' }, 'note INV062'],
   [{ rsync: 'root@host-2:backups', rclone: 's3:acme' }, ''],
-  [{ rsync: 'backup@vault.example.com' }, 'warning INV059'],
-  [{ rsync: 'backup@vault/acme:1' }, 'warning INV059'],
-  [{ rsync: '~/backups' }, 'warning INV059'],
-  [{ rsync: '/data/pgedge/control-plane/copies/' }, 'warning INV059'],
-  [{ rclone: 's3/acme' }, 'warning INV059'],
-  [{ rclone: '/tmp' }, 'warning INV059'],
+  [{ rsync: 'backup@vault.example.com' }, 'note INV059'],
+  [{ rsync: 'backup@vault/acme:1' }, 'note INV059'],
+  [{ rsync: '~/backups' }, 'note INV059'],
+  [{ rsync: '/data/pgedge/control-plane/copies/' }, 'note INV059'],
+  [{ rclone: 's3/acme' }, 'note INV059'],
+  [{ rsync: 'ssh://vault/srv/acme' }, 'note INV065'],
+  [{ rsync: 'SFTP://me@vault:2222/acme' }, 'note INV065'],
+  [{ rsync: 's3://bucket/acme' }, 'note INV065'],
+  [{ rclone: 'gs://bucket' }, 'note INV065'],
+  [{ rsync: 'vault:~/backups' }, ''],
+  [{ rclone: '/tmp' }, 'note INV059'],
 ])('the target %j gives "%s"', (before, want) => {
   const parsed = unwrap(parse({ before }));
   const found = [...parsed.diagnostics, ...checkOffHostCopy(parsed, 'i.json')]
@@ -60,3 +65,24 @@ test('null answers every optional question of plan init', () => {
   const before = { rsync: null, rclone: null, recipients: [null] };
   expect(unwrap(parse({ before })).inventory).toEqual(unwrap(parse({})).inventory);
 });
+
+test('an optional question that stays open is a note, and leaves the key unset', () => {
+  const open = '?? how';
+  const parsed = unwrap(
+    parse({
+      swarm: { stackFile: open },
+      before: { rsync: open, rclone: open, recipients: [open] },
+    }),
+  );
+  expect(parsed.inventory).toEqual(unwrap(parse({})).inventory);
+  expect(parsed.diagnostics.map(({ code }) => code)).toEqual(Array(4).fill('INV063'));
+});
+
+test.each([{ recipients: `age1${'q'.repeat(58)}` }, { files: `/${'a'.repeat(99)}` }])(
+  'a string in place of a list gets one error: %j',
+  (before) => {
+    expect(parse({ before }).diagnostics).toMatchObject([
+      { code: 'INV006', remedy: 'Put the value in square brackets.' },
+    ]);
+  },
+);

@@ -330,6 +330,14 @@ describe('a thousand hosts', () => {
     });
   });
 
+  test('are the limit', () => {
+    const more = [...hosts, { id: 'more', addresses: ['10.2.0.1'], mode: 'client' }];
+    expect(parseInventory(JSON.stringify({ cluster: 'lab', hosts: more }), 'x')).toMatchObject({
+      ok: false,
+      diagnostics: [{ code: 'INV066', what: 'there are 1001 hosts, and the limit is 1000' }],
+    });
+  });
+
   test('are rejected quickly, each with its own errors', () => {
     const wrong = hosts.map((host) => ({ ...host, mode: 'klient', dataDir: '/x', id: 'host-1' }));
     const text = JSON.stringify({ cluster: 'lab', hosts: wrong }, null, 2);

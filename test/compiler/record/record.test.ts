@@ -170,3 +170,13 @@ test('a log with two incidents, an overlapping backup and an interactive confirm
   expect(formatTimeline(result)).toContain('- 2 runs in 1 session\n');
   expect(formatTimeline(result)).toContain('| exit status 69 |');
 });
+
+test.each([
+  ['east-on-prem', ['02-restore-on-east-on-prem.sh', '01-remove-west-on-prem-on-east-on-prem.sh']],
+  ['east', ['re-add-west-on-prem-on-east.sh']],
+])('the scripts of a log ran on %s: %j', (host, scripts) => {
+  const log = scripts.map(
+    (script) => `2026-01-01 05:30:00+0000  ${script}  All checks passed: --apply\n`,
+  );
+  expect(readRecord(log.join(''), 'log').entries).toMatchObject(scripts.map(() => ({ host })));
+});
