@@ -136,7 +136,8 @@ async function writeArchives(packing: Packing): Promise<Report<Packed>> {
       const name = `${cluster.name}-${host?.id ?? nameForAll(cluster)}.tar.gz`;
       progress(`Packing ${name}`);
       await nextTurn();
-      const files = selectFiles(host);
+      // A copy that lacks no host's scripts counts as the complete bundle.
+      const files = selectFiles(cluster.hosts.length === 1 ? null : host);
       const [file, draft] = [join(out, name), join(work.fresh, name)];
       const written = writeArchive(
         draft,
