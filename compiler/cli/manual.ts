@@ -43,9 +43,9 @@ const workflow = {
   'Before an incident':
     'Write the inventory with "plan init" and compile it with "plan compile". Review the bundle using REVIEW.md, then copy it, or the archives from "plan pack", to every host and install the backup timers.',
   'When the cluster changes':
-    'Update the inventory and recompile. "plan diff" shows what needs another review.',
+    'Update the inventory and recompile. "plan diff" shows what needs another review. Then pack again, and update every host. The same goes for an upgrade of plan.',
   'During an incident':
-    'As root, run "bash triage.sh" on each surviving host, then "bash recover.sh" on the host with the highest etcd revision. Restoring on a second host causes split brain.',
+    'Run "sudo bash triage.sh" on each surviving host, then "sudo bash recover.sh" on the host with the highest etcd revision. Restoring on a second host causes split brain.',
   Afterwards: 'Merge the logs into a timeline with "plan record".',
 };
 

@@ -5,7 +5,14 @@ import type { EmittedFile } from './scripts/script.ts';
 import type { Templates } from './templates.ts';
 
 /** These pages are about work on the machine where plan is installed. */
-const workstationPages = ['README.md', 'set-up.md', 'review.md', 'inventory.md', 'measurements.md'];
+const workstationPages = [
+  'README.md',
+  'set-up.md',
+  'changing-a-cluster.md',
+  'review.md',
+  'inventory.md',
+  'measurements.md',
+];
 
 export function emitManual({ cluster }: Plan, templates: Templates): readonly EmittedFile[] {
   const omitted =

@@ -18,7 +18,11 @@ import {
 const fixtures = new URL('../fixtures/releases/', import.meta.url);
 const recorded = readdirSync(fixtures).flatMap((commit) => {
   const text = readFileSync(new URL(`${commit}/jobs.json`, fixtures), 'utf8');
-  return (JSON.parse(text) as readonly RecordedCommand[]).map((each) => ({ commit, ...each }));
+  return (JSON.parse(text) as readonly RecordedCommand[]).map((each, index) => ({
+    commit,
+    index,
+    ...each,
+  }));
 });
 
 const [home, place] = [process.cwd(), prepareJobs()];
@@ -47,8 +51,11 @@ async function run(line: string) {
 }
 
 // In this order, because later lines read what earlier ones wrote. What any release accepted has to be accepted.
-test.each(commandLines)('plan %s', { timeout: 60_000 }, async (line) => {
-  const statuses = recorded.flatMap((each) => (each.line === line ? (each.exit ?? []) : []));
+// Add new lines at the end, and record them for at least one release.
+test.each([...commandLines.entries()])('%i: plan %s', { timeout: 60_000 }, async (index, line) => {
+  const statuses = recorded.flatMap((each) =>
+    each.index === index && each.line === line ? (each.exit ?? []) : [],
+  );
   const { exit, said } = await run(line);
   expect(exit, said).toBe(Math.min(...statuses));
 });
@@ -61,9 +68,9 @@ describe('a job that answers only the questions of its own release gets a valid 
     etcdClient: 2379,
     etcdPeer: 2380,
   };
-  // 2a02352 wrote the default ports as facts, although a list of hosts does not show them. Asking corrected that.
+  // 53a20cd wrote the default ports as facts, although a list of hosts does not show them. Asking corrected that.
   const guessedPorts = ({ commit, line }: (typeof recorded)[number]) =>
-    commit === '2a02352' && !line.includes('--from-stack');
+    commit === '53a20cd' && !line.includes('--from-stack');
   const jobs = recorded.filter((each) => each.questions !== undefined && !guessedPorts(each));
 
   test.each(jobs)('$commit: $line', async ({ commit, line, questions = [] }) => {

@@ -22,6 +22,10 @@ export function listRequirements({ tools = [], cluster, recovery }: Plan): reado
       ? sentence`the bundle's ${code('tools/')} directory (${[...bundled].join(', ')}), on a file system without noexec`
       : sentence`etcd, etcdctl and etcdutl 3.6 in ${code(recovery.toolsDirectory ?? '/usr/local/bin')}, from a 3.6 archive at https://github.com/etcd-io/etcd/releases. Distribution packages are usually older, and the Control Plane cannot read data from 3.7`,
   ];
+  for (const tool of ['rsync', 'rclone'] as const) {
+    if (before[tool] !== null)
+      requirements.push([`on every server, ${tool} for the off-host copies`]);
+  }
   if (api.scheme === 'https') {
     const files = [api.caCert, api.clientCert, api.clientKey].map(code);
     requirements.push(sentence`the API's TLS files: ${joinSpans(files, ', ')}`);
