@@ -76,6 +76,7 @@ setup_file() {
 put_behind_nat() {
   set_state host/host-1/public-address 192.168.104.1
   set_state host/host-1/swarm-address 10.0.0.5
+  set_state host/host-1/node-address 192.168.104.1
 }
 
 @test "a host behind NAT is told how to declare its address, and then recovers" {
@@ -93,6 +94,7 @@ put_behind_nat() {
   assert_fix 'ip address add 192.168.104.1 dev lo'
   clear_faults
   recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert_ran 'swarm init --force-new-cluster --advertise-addr 192.168.104.1 --listen-addr 10.0.0.5:2377$'
   run_function "${prepare}" "SWARM_SETTINGS='{}'; list_new_swarm_options | paste -sd ' '"
   assert_line '--advertise-addr 192.168.104.1 --listen-addr 10.0.0.5:2377'
 }

@@ -131,13 +131,15 @@ require_own_service() {
 
 # Makes this machine the only manager, with the network settings that it had.
 revive_swarm() {
-  local docker_root address listing is_revived='yes'
+  local docker_root address interface listing is_revived='yes'
   local -a settings
   docker_root=$(get_docker_info .DockerRootDir)
   address=$(get_docker_info .Swarm.NodeAddr)
   if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  interface=$(get_address_behind_nat "${address}")
   listing=$(
-    jq_revival_addresses -r --arg address "${address}" "${docker_root}/swarm/docker-state.json"
+    jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
+      "${docker_root}/swarm/docker-state.json"
     get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
   )
   mapfile -t settings <<<"${listing}"

@@ -56,10 +56,7 @@ list_new_swarm_options() {
   address=$(get_kept_address advertiseAddress)
   if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
   listen_address=$(get_kept_address listenAddress)
-  # Behind NAT, Docker refuses to choose among several interfaces.
-  if [[ -z "${listen_address}" ]] && ! has_address "${address}"; then
-    listen_address=$(get_source_address "${address}")
-  fi
+  if [[ -z "${listen_address}" ]]; then listen_address=$(get_address_behind_nat "${address}"); fi
   data_path_address=$(get_kept_address dataPathAddress)
   port=$(get_swarm_setting '.managerPort // 2377')
   listen_port=$(get_swarm_setting ".listenPort // ${port}")
@@ -72,6 +69,12 @@ list_new_swarm_options() {
   fi
   if [[ -n "${data_path_address}" ]]; then printf '%s\n' --data-path-addr "${data_path_address}"; fi
   jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
+}
+
+# Prints the address of the interface if an address is translated to it. Docker refuses to choose among several.
+get_address_behind_nat() {
+  local address="$1"
+  if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi
 }
 
 join_host_port() {
