@@ -114,6 +114,7 @@ def read_facts:
       services: (fields("services") | with_entries(select(.key | IN($hosts[].service)))),
       port_conflicts: read_port_conflicts($hosts), hanging_paths: (.hanging // []),
       orchestrator_state: fields(orchestrator_probe),
+      closed_nodes: [.closed[]? | select(contains(":"))],
       holds: ([.holds[]? | select(endswith(" held")) | rtrimstr(" held")] | unique),
       alarm: {name: fields("alarm").alarm, commands: [.alarm[]? | select(startswith("command ")) | ltrimstr("command ")]},
       recoveries: [pairs("recoveries") | {folder: .key, state: .value}],

@@ -38,6 +38,10 @@ def hold_finding:
   finding("problem"; "holds"; "a recovery keeps database node \(.) read-only: none of its instances is promoted")
   + {remedy: "start the hosts of its instances, then run on the recovery host: bash recover.sh"};
 
+def closed_node_finding:
+  finding("problem"; "closed"; "database node \(.) is closed to clients until its copy is verified")
+  + {remedy: "unless it is still running, run on this host: bash recover.sh"};
+
 def alarm_finding:
   if .name == "NOSPACE" then
     finding("problem"; "alarms"; "etcd is out of space, and rejects writes")
@@ -98,7 +102,7 @@ read_probes | read_facts | . as $facts | verdict as $verdict
     data, certificates, tools, services, snapshots, recoveries, holds,
     unanswered: [.checks[] | select(.status == null).name],
     findings: [
-      (.holds[] | hold_finding), (.alarm | alarm_finding),
+      (.holds[] | hold_finding), (.closed_nodes[] | closed_node_finding), (.alarm | alarm_finding),
       (.hosts[] | select(.mode == "server") | server_finding($verdict), clock_finding), membership_finding,
       (.port_conflicts[] | port_finding), service_finding, (.hanging_paths[] | hanging_path_finding),
       (.data | data_finding), tool_findings, (.recoveries[] | recovery_finding),

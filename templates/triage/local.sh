@@ -14,6 +14,7 @@ start_data_probes() {
   if [[ "${MODE}" == 'client' ]]; then return; fi
   start_probe data collect_data_files
   start_probe holds collect_holds
+  start_probe closed list_closed_nodes
   start_probe alarm collect_alarm
   if [[ -d certificates ]]; then start_check certificates 'the etcd certificates are valid' check_certificates; fi
   start_backup_checks

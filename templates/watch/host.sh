@@ -185,6 +185,26 @@ check_recovery() {
   add_metric recovery_unfinished "${unfinished}" 'Whether a recovery or its rollback is unfinished on this host.'
 }
 
+# Prints DATABASE:NODE for each copied node that the scripts on this host have not opened to clients yet.
+list_closed_nodes() {
+  local file node
+  for file in plan-recovery/closed/*; do
+    if [[ ! -r "${file}" ]]; then continue; fi
+    while read -r node; do echo "${file##*/}:${node}"; done <"${file}"
+  done
+}
+
+check_closed_nodes() {
+  local listing
+  local -a nodes
+  listing=$(list_closed_nodes)
+  mapfile -t nodes < <(printf '%s' "${listing}")
+  add_metric closed_nodes "${#nodes[@]}" 'Number of new database nodes that a recovery on this host keeps closed to clients.'
+  if ((${#nodes[@]} > 0)); then
+    add_result "${WARNING}" "new database nodes are closed to clients (${nodes[*]}): unless it is running, run bash recover.sh on ${HOST}"
+  fi
+}
+
 check_rehearsal() {
   local timestamp result
   timestamp=$(get_status_field rehearsal time)

@@ -110,6 +110,7 @@ export function respond(cluster: Cluster, method: string, path: string, body: st
 function readApi(cluster: Cluster, path: string): unknown {
   const { database, samples, hosts, tasks } = cluster;
   if (path === '/v1/hosts') return { hosts };
+  if (path === '/v1/openapi.json') return { properties: { pg_hba_conf: {} } };
   if (path === '/v1/databases') {
     return { databases: database.state === 'deleted' ? [] : [{ ...database, spec: undefined }] };
   }

@@ -8,6 +8,7 @@ import { storedSpec } from './specs.ts';
 
 const update = 'POST /v1/databases/db1?force_update=true';
 const withdrawal = 'POST /v1/databases/db1';
+const opening = 'POST /v1/databases/db1';
 
 /** host-2 has been removed and has joined again. n3 has more of n2 than n1 has. */
 async function replaceHost2(
@@ -36,6 +37,7 @@ test('adds the node and its service to the current spec, from the most complete 
     postgresql_conf: { work_mem: '16MB' },
     restore_config: {},
   });
+  cluster.overrides.set('GET /v1/openapi.json', [200, { properties: { postgresql_conf: {} } }]);
   expectExit(await reAdd(), 78, 'pause writes to db1', '--writes-paused');
   expectExit(
     await reAdd('--writes-paused'),
@@ -55,6 +57,81 @@ test('adds the node and its service to the current spec, from the most complete 
   expect(cluster.bodies[0]?.spec).not.toHaveProperty('restore_config');
   expectExit(await reAdd(), 0, 'Already done');
   expect(cluster.changes).toEqual([update]);
+});
+
+const closingRule = expect.stringMatching(/^host all all all reject #/u);
+
+test('a new node stays closed until it is verified, and its services wait for that', async () => {
+  const database = readRecording('with-service');
+  const rules = ['hostssl all app 10.0.0.0/8 cert', 'host all all all reject'];
+  Object.assign(database.spec.nodes[1] ?? {}, { pg_hba_conf: rules });
+  const { cluster, reAdd, call, read } = await replaceHost2(database);
+  cluster.postgres['db1-n1-689qacsi'] = { received: { n2: { lsn: 0 } } };
+  expectExit(await reAdd(), 75, 'node n2 of database db1 stays closed', '--skip-verification db1');
+  expect(cluster.bodies[0]?.spec).toMatchObject({
+    nodes: [{}, {}, { name: 'n2', pg_hba_conf: [closingRule, ...rules] }],
+    services: [],
+  });
+  expect(read('plan-recovery/closed/db1')).toBe('n2\n');
+  cluster.postgres = {};
+  expectExit(await call('verify', 'verify_databases'), 75, /db1 +BROKEN.* n2 is closed/u);
+  expectExit(await reAdd(), 0, 'Opening node n2');
+  expect(cluster.database.spec).toMatchObject({
+    nodes: [{}, {}, { name: 'n2', pg_hba_conf: rules }],
+    services: [{ service_id: 'rest', host_ids: ['host-2'] }],
+  });
+  expect(() => read('plan-recovery/closed/db1')).toThrow('ENOENT');
+  expectExit(await reAdd(), 0, 'Already done');
+  expect(cluster.changes).toEqual([update, opening]);
+});
+
+test('a slow copy is waited for, and a failed opening is repeated without another copy', async () => {
+  const { cluster, reAdd, call } = await replaceHost2();
+  cluster.task = { status: 'running' };
+  expectExit(await reAdd(), 75, 'keep waiting');
+  cluster.task = { status: 'completed' };
+  cluster.database.state = 'available';
+  cluster.onRequest = (request) => {
+    if (request === opening) cluster.task = { status: cluster.bodies[2] ? 'completed' : 'failed' };
+  };
+  expectExit(await reAdd('--writes-paused'), 1, 'the update of db1 failed');
+  expectExit(await call('verify', 'verify_databases'), 75, 'n2 is closed');
+  expectExit(await reAdd(), 0, 'Opening node n2');
+  expect(cluster.changes).toEqual([update, opening, opening]);
+  expect(cluster.bodies[2]?.spec.nodes).toHaveLength(3);
+});
+
+test('a node keeps its port, gets another repository path, and is backed up before it has a replica', async () => {
+  const { cluster, run } = await startHost();
+  const { hosts, database } = cluster;
+  const custom_options = { 'repo1-path': '/n2-rebuilt-20260101-000000-1/', bundle: 'y' };
+  const backup_config = { repositories: [{ type: 's3', custom_options }] };
+  database.spec.port = 0;
+  database.spec.nodes = [
+    { name: 'n1', host_ids: ['host-1'], port: 5432 },
+    { name: 'n2', host_ids: ['host-2', 'host-3'], backup_config },
+  ];
+  Object.assign(database.instances[2] ?? {}, { node_name: 'n2', postgres: { role: 'replica' } });
+  const { instances } = database;
+  const stored = JSON.parse(cluster.etcd.get('/resource_state/db1') ?? '');
+  const spec = { node_name: 'n2', host_id: 'host-2', port: 15_432 };
+  stored.state.resources['database.instance']['db1-n2-9ptayhma'].attributes.spec = spec;
+  cluster.etcd.set('/resource_state/db1', JSON.stringify(stored));
+  for (const host of ['host-2', 'host-3']) setHostState(cluster, host, 'unreachable');
+  expectExit(await run('remove-host-2', '--apply', '--also', 'host-3'), 0);
+  Object.assign(cluster, { hosts, changes: [], bodies: [] });
+  for (const host of ['host-2', 'host-3']) setHostState(cluster, host, 'healthy');
+  database.instances = instances;
+  const options = ['--apply', '--all', '--writes-paused', '--no-verification'];
+  expectExit(await run('re-add-host-1', ...options), 0);
+  expect(cluster.changes).toEqual([update, 'POST /v1/databases/db1/nodes/n2/backups', opening]);
+  expect(cluster.bodies[0]?.spec.nodes[1]?.host_ids).toEqual(['host-2']);
+  const path = expect.stringMatching(/^\/n2-rebuilt-(?!20260101)[\d-]{17}$/u);
+  expect(database.spec.nodes[1]).toMatchObject({
+    host_ids: ['host-2', 'host-3'],
+    port: 15_432,
+    backup_config: { repositories: [{ custom_options: { 'repo1-path': path, bundle: 'y' } }] },
+  });
 });
 
 test('sends no update while a node is held', async () => {
@@ -208,6 +285,7 @@ test('rebuilds the node of the recovery host only if its data is gone', async ()
   cluster.progress = { n2: { n1: 5 }, n3: { n1: 5 } };
   expectExit(await run('re-add-host-1'), 0, 'Already done');
   loseInstanceData();
+  cluster.overrides.set('GET /v1/openapi.json', [404, {}]);
   expectExit(await run('re-add-host-1', '--apply'), 78, '--writes-paused');
   expectExit(
     await run('re-add-host-1', '--apply', '--writes-paused'),

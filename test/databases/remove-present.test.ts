@@ -139,3 +139,33 @@ test('Control Plane 1.0 removes no host while the host of another database is do
   cluster.overrides.set('GET /v1/version', [200, { version: 'v0.10.0' }]);
   expectExit(await remove(), 0);
 });
+
+test('a saved spec holds no secret that the API has returned', async () => {
+  const { cluster, run, read } = await startHost();
+  const custom_options = { 'cipher-type': 'aes-256-cbc', 'cipher-pass': 'secret-1' };
+  Object.assign(cluster.database.spec, {
+    backup_config: { repositories: [{ id: 'main', type: 's3', custom_options }] },
+    scripts: { post_init: ["CREATE ROLE app PASSWORD 'secret-2'"] },
+    pg_hba_conf: ['host all all all ldap ldapbindpasswd=secret-3', 'host all all all md5'],
+    postgresql_conf: { primary_conninfo: 'password=secret-4', password_encryption: 'md5' },
+  });
+  cluster.progress = { n1: { n2: 5 }, n3: { n2: 5 } };
+  setHostState(cluster, 'host-2', 'unreachable');
+  expectExit(await run('remove-host-2', '--apply'), 0);
+  const saved = read('plan-recovery/run/specs/db1');
+  expect(saved).not.toMatch(/secret-\d/u);
+  expect(JSON.parse(saved).spec).toMatchObject({
+    backup_config: { repositories: [{ custom_options: { 'cipher-type': 'aes-256-cbc' } }] },
+    pg_hba_conf: ['REDACTED', 'host all all all md5'],
+    postgresql_conf: { password_encryption: 'md5' },
+  });
+});
+
+test('an upgrade has started an instance that was stopped on purpose', async () => {
+  const { cluster, call } = await startHost();
+  const stop = (task_id: string) => ({ task_id, type: 'stop_instance', instance_id: task_id });
+  const tasks = [stop('a'), { task_id: 'b', type: 'upgrade' }, stop('c')];
+  cluster.tasks = tasks.map((task) => ({ ...task, status: 'completed' }));
+  const { output } = await call('verify', 'echo "stopped: $(list_stopped_instances db1)."');
+  expect(output).toContain('stopped: c.');
+});

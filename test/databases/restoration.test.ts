@@ -3,17 +3,19 @@
 import { expect, test } from 'vitest';
 import { setHostState } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
+import { describeResources } from './postgres.ts';
 
 const creation = 'POST /v1/databases';
 const repository = { id: 'main', type: 's3', s3_bucket: 'backups', s3_key_secret: 'secret-1' };
 
 /** Every disk is lost, host-1 is a new machine, and db1 has been deleted for its restoration. */
-async function loseSite() {
+async function loseSite(spec: object = {}) {
   const host = await startHost();
   const { cluster, run } = host;
   const { hosts, database } = cluster;
   database.spec.backup_config = { repositories: [{ ...repository, retention_full: 7 }] };
   database.spec.scripts = { post_init: ['CREATE ROLE app'] };
+  Object.assign(database.spec, spec);
   cluster.tasks = [{ task_id: 'a', type: 'node_backup', node_name: 'n2', status: 'completed' }];
   host.loseInstanceData();
   for (const id of ['host-2', 'host-3']) setHostState(cluster, id, 'unreachable');
@@ -22,7 +24,7 @@ async function loseSite() {
   expectExit(await remove(), 78, 'add --restore-database db1');
   expectExit(await remove('--restore-database', 'db1'), 0);
   Object.assign(cluster, { hosts: hosts.slice(0, 1), changes: [] });
-  cluster.etcd.set('/resource_state/db1', '{}');
+  cluster.etcd.set('/resource_state/db1', describeResources(database));
   const joinHosts = () => {
     cluster.hosts = hosts;
     for (const id of ['host-2', 'host-3']) setHostState(cluster, id, 'healthy');
@@ -54,12 +56,16 @@ test('restores the node that has backups, and copies the others from it', async 
   expectExit(await reAdd(), 0, 'db1 is restored once a host of its node n2 has joined');
   expectExit(await reAdd('--source-node', 'n9'), 78, 'n1 or n2 or n3');
   joinHosts();
+  cluster.overrides.set('GET /v1/openapi.json', [404, {}]);
   expectExit(await reAdd(), 78, '--writes-paused');
   expectExit(await reAdd('--writes-paused'), 3, 'node n2 on host-2', 'repository main at backups');
   expectExit(await reAdd('--writes-paused', '--apply'), 0, 'db1 is restored');
 
   const [created, extended] = cluster.bodies;
-  expect(created?.spec).not.toHaveProperty('scripts');
+  // The API takes 1024 characters per statement, which must leave room for a long database name.
+  const statement = expect.stringMatching(/^.{1,950}$/su);
+  expect(created?.spec.scripts).toEqual({ post_init: [statement, statement] });
+  expect(JSON.stringify(created?.spec.scripts)).not.toContain('CREATE ROLE');
   expect(created?.spec.nodes).toMatchObject([
     {
       name: 'n2',
@@ -101,4 +107,52 @@ test('a database that somebody has created again meanwhile is left alone', async
   Object.assign(cluster.database, { state: 'failed', created_at: '2031-01-01T00:00:00Z' });
   expectExit(await reAdd('--apply', '--source-node', 'n1'), 0, 'created by somebody else');
   expect(cluster.changes).toEqual([]);
+});
+
+test('tries each repository in reach, and stops backing up to those that are lost', async () => {
+  const unmounted = { id: 'disk', type: 'posix', base_path: '/not/mounted' };
+  const buckets = ['onsite', 'offsite'].map((id) => ({ id, type: 's3', s3_bucket: id }));
+  const { cluster, reAdd } = await loseSite({
+    backup_config: { repositories: [unmounted, ...buckets] },
+  });
+  cluster.onRequest = (request) => {
+    if (request.startsWith('DELETE')) cluster.task = { status: 'completed' };
+    if (request === creation && cluster.bodies.length === 1) cluster.task = { status: 'failed' };
+  };
+  expectExit(
+    await reAdd('--apply', '--source-node', 'n1'),
+    0,
+    'no longer backs up to repository disk, onsite',
+  );
+  expect(cluster.bodies.slice(0, 2).map(({ spec }) => spec.nodes[0])).toMatchObject([
+    { restore_config: { repository: buckets[0] }, backup_config: { repositories: [{}, {}] } },
+    {
+      restore_config: { repository: buckets[1] },
+      backup_config: { repositories: [{ s3_bucket: 'offsite' }] },
+    },
+  ]);
+});
+
+test('does not blame the repository once the data is back', async () => {
+  const { cluster, reAdd } = await loseSite();
+  const resources = { 'database.postgres_database': { 'n1:app': { attributes: {} } } };
+  cluster.etcd.set('/resource_state/db1', JSON.stringify({ state: { resources } }));
+  cluster.task = { status: 'failed' };
+  expectExit(await reAdd('--apply', '--source-node', 'n1'), 1, 'the backups are readable');
+});
+
+test('restores with the nearest later minor version, and never with an earlier one', async () => {
+  const { cluster, reAdd } = await loseSite({ postgres_version: '17.9' });
+  const install = (...versions: string[]) =>
+    Object.assign(cluster.hosts[0] ?? {}, {
+      supported_pgedge_versions: versions.map((postgres_version) => ({
+        postgres_version,
+        spock_version: '5',
+      })),
+    });
+  install('17.8', '18.1');
+  expectExit(await reAdd('--apply', '--source-node', 'n1'), 78, 'host-1 has 17.8, 18.1');
+  install('17.8', '17.11', '17.10', '18.1');
+  expectExit(await reAdd('--apply', '--source-node', 'n1'), 0, 'Postgres 17.10');
+  expect(cluster.bodies[0]?.spec.postgres_version).toBe('17.10');
 });

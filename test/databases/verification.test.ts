@@ -171,7 +171,7 @@ test('a recovery host without its instance data is told how to rebuild it', asyn
   const stopped = readRecording<{ databases: [Database] }>('new-swarm-list').databases[0].instances;
   cluster.database.instances.splice(0, 1, ...stopped.slice(0, 1));
   loseInstanceData();
-  expectExit(await verify(), 75, 'rebuild it with bash recover.sh --writes-paused');
+  expectExit(await verify(), 75, 'rebuild it with bash recover.sh --database db1');
 });
 
 test('phase 4 does not record an unreadable database list as empty', async () => {

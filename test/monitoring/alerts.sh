@@ -55,7 +55,7 @@ simulate() {
     for name in watch_success etcd_has_leader etcd_losses_tolerated rehearsal_success; do values["${host}:${name}"]='1x90'; done
     for name in backup_complete start_guard_installed etcd_database_bytes; do values["${host}:${name}"]='1x90'; done
     for name in {snapshot,rehearsal,off_host_copy}_timestamp_seconds etcd_{alarm_active,unknown_members} stack_stale_nodes \
-      promotion_holds; do
+      promotion_holds closed_nodes; do
       values["${host}:${name}"]='0x90'
     done
     for name in database_losses_to_{read_only,last_copy} losses_to_lose_quorum; do values["${host}:${name}"]='2x90'; done
@@ -109,6 +109,7 @@ expect 'an alarm, and a database near its quota' simulate 'EtcdAlarm:host-1 Etcd
   'host-1:etcd_alarm_active' '1x90' 'host-2:etcd_database_bytes' '85x90'
 expect 'an unknown member' simulate 'UnknownMembers:host-1' 'host-1:etcd_unknown_members' '1x90'
 expect 'a promotion hold' simulate 'PromotionHeld:host-1' 'host-1:promotion_holds' '1x90'
+expect 'a closed node' simulate 'NodeClosed:host-1' 'host-1:closed_nodes' '1x90'
 expect 'no off-host target' simulate 'OffHostCopyMissing:host-1' 'host-1:off_host_*' '_x90'
 expect 'a database with one copy' simulate 'DatabaseHasOneCopy:host-1 DatabaseHasNoRepository:host-1' \
   'host-1:database_losses_to_last_copy' '1x90' 'host-1:database_off_host_repository' '0x90'

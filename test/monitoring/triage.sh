@@ -84,16 +84,18 @@ rm -r -- "${backups}"/{bad.db,*.tar} "${data}/plan-recovery/acme-host-1-1"
 echo '# Trouble that is no loss of quorum'
 etcdctl put plan-recovery/holds/db1:n1 held >/dev/null
 install -D /dev/null "${data}/plan-recovery/holds/db2:n2"
+install -D /dev/stdin "${data}/plan-recovery/closed/db3" <<<n3
 rm -- "${WORK_DIR}/leader"
 variant=wrong-ports expect_status 0 'holds, wrong ports and a Swarm without a leader' --json
 expect_json .holds '["db1:n1","db2:n2"]'
+expect_text 'ERROR    database node db3:n3 is closed to clients'
 expect_text 'ERROR    a recovery keeps database node db1:n1 read-only'
 expect_text 'the etcd peer port of host-2 is 2380, but 2381 in the inventory'
 expect_text 'the etcd client port of host-3 is 2379, but 2378 in the inventory'
 expect_text 'docker swarm init --force-new-cluster --advertise-addr 192.168.104.1'
 expect_no_text 'phase 1 revives'
 expect_valid_evidence
-rm -r -- "${data}/plan-recovery/holds"
+rm -r -- "${data}"/plan-recovery/{holds,closed}
 touch "${WORK_DIR}/leader"
 set_swarm active false 192.168.104.2:2377
 expect_status 0 'a worker whose managers are gone'

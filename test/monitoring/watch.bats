@@ -190,6 +190,14 @@ END
   assert_metric recovery_unfinished 0
 }
 
+@test "a closed node is a warning until it is opened" {
+  assert_metric closed_nodes 0
+  mkdir "${data}/plan-recovery/closed"
+  printf '%s\n' n2 n3 >"${data}/plan-recovery/closed/db1"
+  assert_status_line 1 'closed to clients \(db1:n2 db1:n3\)'
+  assert_metric closed_nodes 2
+}
+
 @test "a promotion hold is critical until it is released" {
   assert_metric promotion_holds 0
   mkdir "${data}/plan-recovery/holds"

@@ -77,12 +77,15 @@ load case
   replace_machine host-2
   replace_machine host-3
   recovered host-3 'Log in to host-2' --swarm-token-file /root/manager-token
-  recovered host-2 'run: bash recover.sh --writes-paused' --swarm-token-file /root/manager-token
+  recovered host-2 'Log in to host-1' --swarm-token-file /root/manager-token
+  refute_output --partial '--writes-paused'
+  fault 'curl */v1/openapi.json' answer '{}' 1
   recover host-1 --yes
   assert_refuses 3 'add --writes-paused'
   assert_output --partial '3 of 3 servers are voting members'
-  recovered host-1 'The recovery is finished' --writes-paused
+  recovered host-1 'The recovery is finished'
   assert_output --partial 'Add host-2, host-3 to database app'
+  assert_output --partial 'Opening node n2, n3 of database app'
   assert_equal "$(jq '.instances | length' "${WORLD}/state/database/app.json")" 3
 }
 
@@ -95,7 +98,7 @@ load case
   recovered host-3 'run: bash recover.sh --gone host-3'
   recovered host-1 'Log in to host-3' --gone host-3
   refute_output --partial '01-prepare'
-  recovered host-3 'run: bash recover.sh --writes-paused' --recovery-host host-1 --swarm-token-file /root/manager-token
+  recovered host-3 'Log in to host-1' --recovery-host host-1 --swarm-token-file /root/manager-token
   recovered host-1 'The recovery is finished' --writes-paused
   refused 78 'quorum is not lost' before-the-incident/host-1/01-prepare-on-host-1.sh
   lose_hosts host-2 host-3

@@ -36,21 +36,17 @@ get_database_tasks() {
   api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
-# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
-# only the task history tells them apart. An update starts every instance again.
+# Prints the instances that an operator stopped through the API.
 list_stopped_instances() {
   local database="$1"
-  get_database_tasks "${database}" | jq -nr '
-    reduce (input[] | select(.status == "completed")) as $task ([];
-      if $task.type == "stop_instance" then . + [$task.instance_id]
-      elif $task.type == "start_instance" then . - [$task.instance_id]
-      elif $task.type | IN("create", "update") then []
-      else . end)
-    | unique[]'
+  get_database_tasks "${database}" | jq_list_stopped_instances -nr
 }
 
 # Prints what earlier scripts recorded about a database, or an empty record:
-#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
+#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor.
+#                   One that is_postponed is back, and gets the rest of what it had when the new nodes are opened
+#   copied          the nodes that these scripts have added, and not yet completed and verified
+#   closed          the nodes that reject clients, until the update that opens them has succeeded
 #   voters          the etcd members at the last update, which are the only ones in patroni.yaml
 #   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded

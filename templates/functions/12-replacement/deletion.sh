@@ -68,6 +68,7 @@ delete_database() {
   edit_removal_record "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
   revoke_logins "${instances}"
+  show_closed_nodes "${database}" ''
   remove_database_services "${database}"
   forget_instance_resources "${database}"
   delete_database_entry "${database}"

@@ -38,14 +38,11 @@ plan_lost_instance_removals() {
   require_consent_to_delete "${DELETIONS[@]}"
   if ((${#DELETIONS[@]} > 0)); then return 0; fi
   require_equal_survivors "${REMOVALS[@]}"
-  for database in "${REMOVALS[@]}"; do
-    directory=$(get_database_directory "${database}")
-    plan_removal_record "${directory}"
-  done
+  for database in "${REMOVALS[@]}"; do plan_removal_record "${database}"; done
 }
 
 # Sets ADDITIONS to the databases that get one of the candidate hosts back, whose Patroni is missing an etcd member, or
-# that are waiting for a first backup.
+# whose addition an earlier run has not finished.
 plan_additions() {
   local candidates="$1"
   local voters database directory
@@ -54,25 +51,29 @@ plan_additions() {
     if is_one_of "${database}" "${RESTORATIONS[@]}"; then continue; fi
     directory=$(get_database_directory "${database}")
     plan_addition "${database}" "${candidates}" "${voters}"
-    if [[ -e "${directory}/addition.json" ]] || jq -e '.first_backups[0]' "${directory}/record.json" >/dev/null; then
+    if [[ -e "${directory}/addition.json" ]] || has_unfinished_addition "${database}"; then
       ADDITIONS+=("${database}")
     fi
   done
 }
 
-# Writes added-hosts and addition.json if the database needs an update. All of its hosts return in one.
+# Writes these files if the database needs an update:
+#   added-hosts     the hosts that return, all at once
+#   goal.json       the request with everything that they had
+#   addition.json   the part of it that can be sent now. See opening.sh
 plan_addition() {
   local database="$1" candidates="$2" voters="$3"
   local directory hosts base_file
   directory=$(get_database_directory "${database}")
-  hosts=$(jq -r --arg candidates "${candidates}" \
-    '.hosts | keys | map(select(IN($candidates / "\n" | .[]))) | join(",")' "${directory}/record.json")
+  hosts=$(jq -r --arg candidates "${candidates}" '.hosts | with_entries(select(.value.is_postponed | not))
+    | keys | map(select(IN($candidates / "\n" | .[]))) | join(",")' "${directory}/record.json")
   if [[ -z "${hosts}" ]] && ! has_outdated_etcd_members "${database}" "${voters}"; then return 0; fi
   echo "${hosts}" >"${directory}/added-hosts"
   plan_withdrawal "${database}"
   base_file=$(get_addition_base "${directory}")
   build_addition_request "${hosts}" "${directory}/record.json" <"${base_file}" \
-    | assign_new_repositories >"${directory}/addition.json"
+    | assign_new_repositories >"${directory}/goal.json"
+  build_first_update "${database}" "${base_file}" >"${directory}/addition.json"
   require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
   if has_nodes_to_copy "${database}"; then require_source_node "${database}" "${directory}/addition.json"; fi
 }
@@ -117,7 +118,9 @@ has_nodes_to_copy() {
   jq -e 'any(.spec.nodes[]; has("source_node"))' "${directory}/addition.json" >/dev/null 2>&1
 }
 
-require_paused_writes() {
+# A new node accepts writes before its peers subscribe to it, and those rows never replicate. So it is closed to clients
+# meanwhile, or else the applications have to pause.
+require_safe_copies() {
   local database copied=''
   for database in "${ADDITIONS[@]}"; do
     if has_nodes_to_copy "${database}"; then copied+="${copied:+, }${database}"; fi
@@ -126,40 +129,23 @@ require_paused_writes() {
     if has_nodes_to_follow "${database}"; then copied+="${copied:+, }${database}"; fi
   done
   if [[ -z "${copied}" ]]; then return 0; fi
+  if [[ -z "${OPTIONS['--writes-paused']:-}" ]] && can_close_nodes; then
+    warn "the new nodes of ${copied} stay closed until they are verified, but not to clients on their own hosts: \
+stop any application or connection pooler that runs there"
+    return 0
+  fi
   warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"
   if [[ -z "${OPTIONS['--writes-paused']:-}" ]]; then
-    die 78 "adding a node to ${copied} requires confirmation that writes are paused" \
+    die 78 "cannot close the new nodes of ${copied} to clients: the API shows no pg_hba_conf, which came with 0.9" \
       'pause the applications, then add --writes-paused'
   fi
 }
 
-# Adds the hosts to the request on standard input wherever the removal record had them. Everything else in the
-# current spec is kept. A node that has no other host is copied from a source node.
+# Adds the hosts to the request on standard input. Everything else in the current spec is kept.
 build_addition_request() {
   local hosts="$1" record_file="$2"
-  jq -c --arg hosts "${hosts}" --slurpfile record "${record_file}" --arg chosen "${OPTIONS['--source-node']:-}" '
-    def add_host($host; $saved; key):
-      reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
-        if any(.[]?; key == ($item | key)) then
-          map(if key == ($item | key) then .host_ids |= . + ([$host] - .) else . end)
-        else . + [$item | .host_ids = [$host]] end);
-
-    [.spec.nodes[].name] as $existing
-    | [$hosts / "," | .[] | {host: .} + $record[0].hosts[.]] as $entries
-    | reduce $entries[] as {$host, $nodes, $services} (.;
-      .spec.nodes |= add_host($host; $nodes; .name) | .spec.services |= add_host($host; $services; .service_id))
-    | [.spec.nodes[].name] as $nodes | ($nodes - $existing) as $new
-    # Hosts that were removed at different times may name different survivors.
-    | ([$entries[].source_node | select(. == null or IN($existing[]))] | unique) as $recorded
-    | (if $chosen != "" then $chosen elif $existing[1] == null then $existing[0]
-      elif $recorded[1] == null then $recorded[0] else null end) as $source
-    | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config))
-    # A new node would inherit this setting and start from an old backup.
-    | if $new != [] then del(.spec.restore_config) else . end
-    | reduce ($entries[].services[]? | select(.database_connection.target_nodes)) as $service (.;
-      (.spec.services[]? | select(.service_id == $service.service_id).database_connection.target_nodes) |= (
-        (. // []) | . + ($service.database_connection.target_nodes - . | map(select(IN($new[]))))
-        | map(select(IN($nodes[])))))'
+  jq_add_hosts -c --arg hosts "${hosts}" --slurpfile record "${record_file}" \
+    --arg chosen "${OPTIONS['--source-node']:-}"
 }
 
 require_source_node() {
@@ -194,23 +180,13 @@ describe_addition() {
   local directory hosts
   directory=$(get_database_directory "${database}")
   if [[ ! -e "${directory}/addition.json" ]]; then
-    echo "Take the first backups of database ${database}"
+    describe_unfinished_addition "${database}"
     return
   fi
   hosts=$(<"${directory}/added-hosts")
   if [[ -e "${directory}/removal.json" ]]; then printf '%s. ' "$(describe_removal "${database}")"; fi
   if [[ -e "${directory}/withdrawal.json" ]]; then printf 'Delete what the failed attempt has added. '; fi
-  jq -r --arg database "${database}" --arg hosts "${hosts}" '
-    ($hosts / ",") as $hosts
-    | [.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $hosts[]))
-      | if .service_id then "service \(.service_id)"
-        elif has("source_node") | not then
-          if .host_ids - $hosts == [] then "node \(.name), which an earlier run has begun" else "a replica of \(.name)" end
-        else "node \(.name), copied from \(.source_node)"
-          + if .backup_config.repositories[0] then ", with a new backup repository" else "" end end] as $parts
-    | if $hosts == [] then "Update the etcd members in the Patroni configuration of database \($database)"
-      else "Add \($hosts | join(", ")) to database \($database): \($parts | join("; "))" end' \
-    "${directory}/addition.json"
+  jq_describe_addition -r --arg database "${database}" --arg hosts "${hosts}" "${directory}/goal.json"
 }
 
 rebuild_database() {
@@ -226,45 +202,55 @@ rebuild_database() {
     edit_removal_record "${database}" 'del(.update)'
   fi
   if [[ -e "${directory}/addition.json" ]]; then add_database_hosts "${database}"; fi
-  # When: the database has backups
-  take_first_backups "${database}"
 }
 
 add_database_hosts() {
   local database="$1"
-  local directory hosts voters base_file added nodes node
+  local directory hosts voters base_file added rule nodes closed
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/added-hosts")
   voters=$(get_voters)
   base_file=$(get_addition_base "${directory}")
+  # When: the database has backups
+  back_up_before_replicas "${database}" "${base_file}" "${directory}/addition.json"
   # A host that somebody else has put back must survive a withdrawal.
   added=$(jq -r --arg hosts "${hosts}" '$hosts / "," - [.spec | .nodes, .services | .[]?.host_ids[]] | join(",")' \
     "${base_file}")
   if [[ "${added}" != "${hosts}" ]] && jq -e '.state == "failed"' "${directory}/database.json" >/dev/null; then
     add_repair_note "${database}" "an earlier attempt to add ${hosts} did not finish, so its copy may be incomplete"
   fi
+  rule=$(get_closing_rule)
+  nodes=$(jq_note_new_nodes -nc --arg rule "${rule}" "${directory}"/{addition,record}.json)
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --slurpfile request "${directory}/addition.json" \
-    --arg added "${added}" '.hosts[$added / "," | .[]].is_being_added = true
-    | .first_backups += [$request[0].spec.nodes[] | select(.source_node and .backup_config.repositories[0]).name]'
+  edit_removal_record "${database}" --argjson nodes "${nodes}" --arg added "${added}" \
+    '.hosts[$added / "," | .[]].is_being_added = true | . + $nodes'
+  closed=$(jq -r '.closed[]' <<<"${nodes}")
+  show_closed_nodes "${database}" "${closed}"
   # Without force_update, instances whose spec is unchanged keep their old list of etcd members.
   # Change: POST ${RECOVERY_API}/v1/databases/${database}?force_update=true
   update_database "${database}" addition force_update=true
-  nodes=$(jq -r '.spec.nodes[] | select(.source_node).name' "${directory}/addition.json")
-  for node in ${nodes}; do complete_node "${database}" "${node}"; done
-  report_reset_services "${database}" "${hosts}"
+  record_addition "${database}" "${hosts}" "${voters}"
+}
+
+# Forgets the hosts that have everything back. The others wait for the opening.
+record_addition() {
+  local database="$1" hosts="$2" voters="$3"
+  local directory complete=''
+  directory=$(get_database_directory "${database}")
+  if ! has_postponed_parts "${database}"; then complete="${hosts}"; fi
+  report_reset_services "${database}" "${complete}" "${directory}/addition.json"
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVES}" \
-    'del(.update, .hosts[$hosts / "," | .[]]) | .voters = $voters / "\n" | .moved = $moved / "\n"'
+  edit_removal_record "${database}" --arg hosts "${hosts}" --arg complete "${complete}" --arg voters "${voters}" \
+    --arg moved "${MOVES}" '.hosts[$hosts / "," | .[]] |= del(.is_being_added) + {is_postponed: true}
+    | del(.update, .hosts[$complete / "," | .[]]) | .voters = $voters / "\n" | .moved = $moved / "\n"'
 }
 
 # An MCP server keeps its tokens and users on its host's disk, and the API takes new ones only for a new service.
 report_reset_services() {
-  local database="$1" hosts="$2"
-  local directory services
-  directory=$(get_database_directory "${database}")
+  local database="$1" hosts="$2" request_file="$3"
+  local services
   services=$(jq -r --arg hosts "${hosts}" '[.spec.services[]? | select(.service_type == "mcp")
-    | "\(.service_id) on \(.host_ids[] | select(IN($hosts / "," | .[])))"] | join(", ")' "${directory}/addition.json")
+    | "\(.service_id) on \(.host_ids[] | select(IN($hosts / "," | .[])))"] | join(", ")' "${request_file}")
   if [[ -n "${services}" ]]; then
     warn "database ${database}: service ${services} has lost its tokens and users. Create them again"
   fi
@@ -276,12 +262,6 @@ list_missing_redundancy() {
   local retired
   retired=$(etcdctl_timed get --prefix --keys-only plan-recovery/retired/) || return
   get_removal_record "${database}" "${database_file}" \
-    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg retired "${retired}" '
-      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
-      | (($removed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
-          | "\(.) was removed: once it has joined again, run bash recover.sh here"),
-        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
-          | "Patroni does not know etcd member \(.): run bash recover.sh here"),
-        (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
-          | "\(.) has no backup yet: run bash recover.sh here")'
+    | jq_list_missing_redundancy -r --slurpfile database "${database_file}" --arg voters "${voters}" \
+      --arg retired "${retired}"
 }

@@ -193,20 +193,25 @@ build_removal_request() {
     | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))'
 }
 
-# Adds an entry to record.json for each host that is leaving. After a failed update the spec no longer lists them, so a
-# retry keeps the first entries.
+# Adds an entry to record.json for each host that is leaving.
 plan_removal_record() {
-  local directory="$1"
-  local hosts voters record
+  local database="$1"
+  local directory hosts voters record
+  directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
   voters=$(get_voters)
-  record=$(jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
-    input as {$spec} | input as {$instances} | input as {$source_node} | input | .voters = $voters / "\n"
-    | reduce ($spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))) as $host (.;
-      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node,
-        instances: [$instances[]? | select(.host_id == $host).id]})' \
-    "${directory}"/{request,database,comparison,record}.json)
+  get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
+  record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg voters "${voters}" \
+    "${directory}"/{with-ports,database,comparison,record}.json)
   echo "${record}" >"${directory}/record.json"
+}
+
+# Prints request.json with the ports that the Control Plane has chosen, which it forgets with their instances.
+get_request_with_ports() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  get_database_resources "${database}" | jq_keep_ports -nc "${directory}/request.json" -
 }
 
 # Saves every database's spec, without secrets, as it was before the first removal.
@@ -216,7 +221,8 @@ save_database_specs() {
   run mkdir -p -- "${RUN_DIR}/specs.new"
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")
-    run cp -- "${directory}/database.json" "${RUN_DIR}/specs.new/${database}"
+    jq_redact_spec "${directory}/database.json" >"${SCRATCH}/redacted.json"
+    run cp -- "${SCRATCH}/redacted.json" "${RUN_DIR}/specs.new/${database}"
   done
   run mv -T -- "${RUN_DIR}/specs.new" "${RUN_DIR}/specs"
 }
@@ -249,7 +255,7 @@ remove_database_hosts() {
   require_hosts_down "${others}"
   findings=$(jq -r '.findings[]' "${directory}/comparison.json")
   if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
-  plan_removal_record "${directory}"
+  plan_removal_record "${database}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
   update_database "${database}" removal "remove_host=${hosts//,/'&remove_host='}"
   edit_removal_record "${database}" 'del(.update)'

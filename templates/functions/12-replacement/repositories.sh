@@ -8,26 +8,37 @@ has_backup_repository() {
   jq -e '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json" >/dev/null
 }
 
-# Refuses if the one repository that all nodes use is out of this host's reach. Only pgBackRest, which runs inside an
-# instance, can tell more, and only the database's own hosts need to reach it at all.
+# Refuses if all nodes use the same repositories, and each of them is out of this host's reach.
 require_reachable_repository() {
   local database="$1"
-  local directory request repositories place
+  local directory unreachable count places
   directory=$(get_database_directory "${database}")
-  request=$(<"${directory}/request.json")
-  if jq -e 'any(.. | objects; .custom_options)' <<<"${request}" >/dev/null; then return 0; fi # they can change the place
-  repositories=$(list_repositories "${request}")
-  place=$(jq -Rnr '[inputs | capture("^[^ ]+ 1 (?<is_local>[a-z]+) (?<place>.*)")]
-    | select(any(.is_local == "true")) | map(.place) | unique | select(length == 1)[0]' <<<"${repositories}")
-  if [[ "${place}" =~ ^//([^/:]+[.][^/:]+)(:[0-9]+)? ]]; then
-    is_listening "${BASH_REMATCH[1]}${BASH_REMATCH[2]:-:443}" 10 && return 0
-  elif [[ "${place}" == /[!/]* ]]; then
-    is_responding "${place}" && [[ -d "${place}/databases/${database}" ]] && return 0
-  else
-    return 0
-  fi
-  die 69 "${HOST} cannot reach the backups of database ${database} at ${place#//}" \
+  unreachable=$(list_unreachable_repositories "${database}" "${directory}/request.json")
+  count=$(jq '.spec as $spec | [$spec.nodes[] | (.backup_config // $spec.backup_config).repositories | length] | max' \
+    "${directory}/request.json")
+  if [[ -z "${unreachable}" ]] || (($(wc -l <<<"${unreachable}") < count)); then return 0; fi
+  places=$(cut -d ' ' -f 2- <<<"${unreachable}")
+  die 69 "${HOST} cannot reach the backups of database ${database} at ${places//$'\n'/ or }" \
     'mount that directory or correct the network, then run this script again'
+}
+
+# Prints the number and the place of each repository that all nodes use and this host cannot reach. Only pgBackRest,
+# which runs inside an instance, can tell more, and only the database's own hosts need to reach it at all.
+list_unreachable_repositories() {
+  local database="$1" request_file="$2"
+  local request places number place
+  request=$(<"${request_file}")
+  if jq -e 'any(.. | objects.custom_options // {} | keys[]; test("path|host|port|endpoint"))' <<<"${request}" >/dev/null; then
+    return 0 # these options change the place
+  fi
+  places=$(list_repositories "${request}" | jq_list_shared_repositories -Rnr)
+  while read -r number place; do
+    if [[ "${place}" =~ ^//([^/:]+[.][^/:]+)(:[0-9]+)? ]]; then
+      is_listening "${BASH_REMATCH[1]}${BASH_REMATCH[2]:-:443}" 10 || echo "${number} ${place#//}"
+    elif [[ "${place}" == /[!/]* ]]; then
+      is_responding "${place}" && [[ -d "${place}/databases/${database}" ]] || echo "${number} ${place}"
+    fi
+  done <<<"${places}"
 }
 
 # Gives each node of the request on standard input that is copied or restored its own backup settings, with new ids.
@@ -35,12 +46,20 @@ require_reachable_repository() {
 assign_new_repositories() {
   local now
   now=$(date -u +%Y%m%d-%H%M%S)
-  jq -c --arg now "${now}" '
-    def renamed: [to_entries[] | .value + {id: "rebuilt-\($now)-\(.key + 1)"}];
-    .spec.backup_config as $inherited | has("id") as $is_creation
-    | (.spec.nodes[] | select($is_creation or has("source_node"))) |= (
-      (.backup_config // $inherited) as $config
-      | if $config.repositories[0] then .backup_config = ($config | .repositories |= renamed) else . end)'
+  jq_assign_new_repositories -c --arg now "${now}"
+}
+
+# Control Plane 0.10 refuses to back up a node unless the instance whose id sorts first is its primary. So a node gets
+# its first backup before a request gives it a replica.
+back_up_before_replicas() {
+  local database="$1" current_file="$2" request_file="$3"
+  local directory
+  directory=$(get_database_directory "${database}")
+  if jq -ne 'input.first_backups as $nodes | input.spec.nodes as $current | any(input.spec.nodes[]; . as $node
+    | any($current[]; .name == $node.name and IN(.name; $nodes[]?) and $node.host_ids - .host_ids != []))' \
+    "${directory}/record.json" "${current_file}" "${request_file}" >/dev/null; then
+    take_first_backups "${database}"
+  fi
 }
 
 # Until its first backup, the WAL that a node archives cannot be restored.
@@ -76,6 +95,7 @@ start_first_backup() {
   directory=$(get_database_directory "${database}")
   task=$(jq -r --arg node "${node}" '.backup_tasks[$node] // empty' "${directory}/record.json")
   if [[ -z "${task}" ]]; then
+    warn_if_replica_sorts_first "${database}" "${node}"
     echo '{"type": "full"}' >"${directory}/backup.json"
     if ((running > 0)); then query='?force=true'; fi
     # Change: POST ${RECOVERY_API}/v1/databases/${database}/nodes/<node>/backups...
@@ -84,4 +104,16 @@ start_first_backup() {
     edit_removal_record "${database}" --arg node "${node}" --arg task "${task}" '.backup_tasks[$node] = $task'
   fi
   echo "${task}"
+}
+
+# This is left after a failover, or by a release that added the replicas first. See back_up_before_replicas.
+warn_if_replica_sorts_first() {
+  local database="$1" node="$2"
+  local directory replica
+  directory=$(get_database_directory "${database}")
+  replica=$(jq -r --arg node "${node}" '.instances | map(select(.node_name == $node)) | min_by(.id)
+    | select(.postgres.role == "replica").id' "${directory}/status.json")
+  if [[ -z "${replica}" ]]; then return 0; fi
+  warn "Control Plane 0.10 backs up ${node} only while ${replica} is its primary. If it refuses, send \
+{\"candidate_instance_id\": \"${replica}\"} to POST /v1/databases/${database}/nodes/${node}/switchover"
 }

@@ -5,15 +5,13 @@
 #   request        the complete old spec
 #   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
 #   attempt        the id of the new repository in the last request, by which a rerun recognizes its database
+#   revised        the old spec with the versions and the repositories of that attempt
 request_restoration() {
   local database="$1"
-  local directory order
-  directory=$(get_database_directory "${database}")
-  order=$(get_database_tasks "${database}" | jq -c --slurpfile request "${directory}/request.json" '
-    [$request[0].spec | .backup_config as $inherited
-      | .nodes[] | select((.backup_config // $inherited).repositories[0]).name] as $candidates
-    | map(select(.type == "node_backup" and .status == "completed").node_name | select(IN($candidates[])))
-    | {request: $request[0], source_node: (last // $candidates[0])}') || die_unreadable "${database}"
+  local request tasks order
+  request=$(get_request_with_ports "${database}") || die_unreadable "${database}"
+  tasks=$(get_database_tasks "${database}") || die_unreadable "${database}"
+  order=$(jq_order_restoration -nc <<<"${request} ${tasks}")
   # Change: etcdctl put plan-recovery/restore/${database}
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
 }
@@ -22,7 +20,10 @@ list_requested_restorations() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
 
-# Sets RESTORATIONS to the databases that can be restored now, and writes order.json and creation.json for each.
+# Sets RESTORATIONS to the databases that can be restored now, and writes these files for each:
+#   order.json      see request_restoration
+#   attempts.json   one revision of the old spec per line, to be tried in this order
+#   creation.json   the request for the first of them
 plan_restorations() {
   local requested database directory
   requested=$(list_requested_restorations) || die 75 'could not list the databases to restore' 'run this script again'
@@ -48,45 +49,53 @@ plan_restoration() {
     die 78 "database ${database} has no backups of a node ${node}" \
       "add --database ${database} --source-node NODE: ${candidates//,/ or }"
   fi
-  build_creation_request "${database}" "${node}" <"${directory}/order.json" \
-    | assign_new_repositories >"${directory}/creation.json"
+  plan_attempts "${database}" "${node}"
+  head -n 1 -- "${directory}/attempts.json" | build_creation_request "${database}" "${node}" >"${directory}/creation.json"
   if [[ ! -s "${directory}/creation.json" ]]; then
     warn "database ${database} is restored once a host of its node ${node} has joined. To restore another node, add \
 --database ${database} --source-node NODE: ${candidates//,/ or }"
   fi
 }
 
-# Prints a request that restores one node of the order on standard input on one of its hosts, or nothing if none is up.
-# The services follow with the other hosts. The scripts for a new database have already run on this data.
-build_creation_request() {
+plan_attempts() {
   local database="$1" node="$2"
-  local healthy
-  healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
-  jq -c --arg id "${database}" --arg node "${node}" --argjson healthy "${healthy}" '
-    .request | .id = $id | .spec as $spec | del(.spec | .services, .scripts, .restore_config)
-    | .spec.nodes |= map(select(.name == $node)
-      | .host_ids |= map(select(IN($healthy[])))[:1]
-      | .restore_config = {source_database_id: $id, source_node_name: $node, source_database_name: $spec.database_name,
-        repository: ((.backup_config // $spec.backup_config).repositories[0] | del(.retention_full, .retention_full_type))})
-    | select(.spec.nodes[0].host_ids != [])'
+  local directory unreachable problem
+  directory=$(get_database_directory "${database}")
+  jq_choose_versions -nc "${directory}/order.json" - <<<"${HOST_ENTRIES}" >"${directory}/revised.json"
+  problem=$(jq -r '.problem // empty' "${directory}/revised.json")
+  if [[ -n "${problem}" ]]; then
+    die 78 "database ${database} cannot be restored: ${problem}" \
+      'install the same version on all of its hosts, restart their Control Planes, then run this script again'
+  fi
+  unreachable=$(list_unreachable_repositories "${database}" "${directory}/revised.json")
+  jq_list_restore_attempts -c --arg node "${node}" --arg unreachable "${unreachable}" "${directory}/revised.json" \
+    >"${directory}/attempts.json"
 }
 
-# Shows the request by naming what it may show, so that no new field can reveal a secret.
+# Prints a request that restores one node of the spec on standard input, or nothing if none of its hosts is up.
+build_creation_request() {
+  local database="$1" node="$2"
+  local healthy revised name statements settings script
+  healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
+  revised=$(cat)
+  name=$(jq -r .spec.database_name <<<"${revised}")
+  statements=$(sql_prepare_replication_sets)
+  settings=$(sql_set_statements database="${name}" statements="${statements}")
+  script=$(sql_run_in_database)
+  jq_build_creation_request -c --arg id "${database}" --arg node "${node}" --argjson healthy "${healthy}" \
+    --arg settings "${settings}" --arg script "${script}" <<<"${revised}" | assign_new_repositories
+}
+
 describe_restoration() {
   local database="$1"
   local directory
   directory=$(get_database_directory "${database}")
-  jq -r '.spec as $spec | .spec.nodes[0] as $node | $node.restore_config.repository as $repository
-    | ($repository | [.s3_bucket, .gcs_bucket, .azure_container, .base_path | values] | join("/")) as $location
-    | "Restore database \(.id) (\($spec.database_name), Postgres \($spec.postgres_version), "
-      + "users \([$spec.database_users[]?.username] | join(", "))): node \($node.name) on \($node.host_ids[0]), "
-      + "to the end of the WAL in \($repository.type) repository \($repository.id // "without an id") at \($location). "
-      + "New backups go to repository \($node.backup_config.repositories[0].id)"' "${directory}/creation.json"
+  jq_describe_restoration -r "${directory}/creation.json"
 }
 
 restore_from_repository() {
   local database="$1"
-  local directory failure task voters
+  local directory task node voters
   directory=$(get_database_directory "${database}")
   if is_created_by_others "${database}"; then
     info "Database ${database} has been created by somebody else, and is left as it is"
@@ -94,20 +103,72 @@ restore_from_repository() {
     return
   fi
   task=$(find_restoration_to_resume "${database}")
-  if [[ -z "${task}" ]]; then task=$(create_from_repository "${database}"); fi
-  wait_for_task "the restore of ${database}" "/v1/databases/${database}/tasks/${task}"
-  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
-  if [[ -n "${failure}" ]]; then
-    die 1 "the restore of ${database} failed: ${failure}" "check that its host can read the repository, then run this \
-script again. To restore the backups of another node, add --database ${database} --source-node NODE"
-  fi
+  if [[ -n "${task}" ]]; then wait_for_restore "${database}" "${task}"; fi
+  if [[ -z "${task}" || -n "${RESTORE_FAILURE}" ]]; then try_repositories "${database}" "${task}"; fi
   load_database "${database}"
   report_restore_point "${database}"
+  report_dropped_repositories "${database}"
+  node=$(jq -r '.spec.nodes[0].name' "${directory}/request.json")
+  complete_nodes "${database}" "${node}"
   voters=$(get_voters)
   record_missing_hosts "${database}" "${voters}"
   close_restoration "${database}"
   plan_addition "${database}" "${REGISTERED_HOSTS}" "${voters}"
   rebuild_database "${database}"
+}
+
+# Restores from each repository in turn, until one works. After a resumed attempt, it goes on with the next.
+try_repositories() {
+  local database="$1" resumed_task="$2"
+  local directory node revised task description
+  local -a attempts
+  directory=$(get_database_directory "${database}")
+  node=$(jq -r '.spec.nodes[0].name' "${directory}/creation.json")
+  mapfile -t attempts < <(jq -sc --arg resumed "${resumed_task}" '.[0].revised as $last | .[1:]
+    | .[(select($resumed != "") | index([$last]) // -1 | . + 1) // 0:][]' "${directory}"/{order,attempts}.json)
+  for revised in "${attempts[@]}"; do
+    build_creation_request "${database}" "${node}" <<<"${revised}" >"${directory}/creation.json"
+    if [[ -n "${RESTORE_FAILURE:-}" ]]; then
+      description=$(describe_restoration "${database}")
+      warn "the restore of ${database} failed: ${RESTORE_FAILURE}"
+      info "${description}"
+    fi
+    task=$(create_from_repository "${database}" "${revised}")
+    wait_for_restore "${database}" "${task}"
+    if [[ -z "${RESTORE_FAILURE}" ]]; then return 0; fi
+  done
+  die 1 "the restore of ${database} failed: ${RESTORE_FAILURE}" "check that its host can read the repository, then run \
+this script again. To restore the backups of another node, add --database ${database} --source-node NODE"
+}
+
+# Sets RESTORE_FAILURE to the task's error, if any. Exits if the data came back, because no other repository would help.
+wait_for_restore() {
+  local database="$1" task="$2"
+  local resources
+  wait_for_task "the restore of ${database}" "/v1/databases/${database}/tasks/${task}"
+  RESTORE_FAILURE=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
+  if [[ -z "${RESTORE_FAILURE}" ]]; then return 0; fi
+  if jq -e '.status == "canceled"' "${SCRATCH}/task.json" >/dev/null; then
+    die 1 "the restore of ${database} failed: it was cancelled" 'run this script again to start over'
+  fi
+  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
+  if jq -e 'any(.["database.postgres_database"][]?; .)' <<<"${resources}" >/dev/null; then
+    die 1 "the data of ${database} was restored, but the Control Plane then failed to set it up: ${RESTORE_FAILURE}" \
+      "the backups are readable. See GET /v1/databases/${database}/tasks/${task}/log, fix the cause, then run this \
+script again, which restores the data again"
+  fi
+}
+
+report_dropped_repositories() {
+  local database="$1"
+  local directory dropped
+  directory=$(get_database_directory "${database}")
+  dropped=$(jq -r 'def repositories: [.spec | ., .nodes[] | .backup_config.repositories[]?];
+    (.request | repositories) - (.revised // .request | repositories) | map(.id // .type) | unique | join(", ")' \
+    "${directory}/order.json")
+  if [[ -n "${dropped}" ]]; then
+    warn "database ${database} no longer backs up to repository ${dropped}. Once that works, add it with a new id"
+  fi
 }
 
 is_created_by_others() {
@@ -148,7 +209,7 @@ find_restoration_to_resume() {
 
 # Prints the task. What a failed attempt has left is deleted first, unless somebody has repaired it.
 create_from_repository() {
-  local database="$1"
+  local database="$1" revised="$2"
   local directory state order
   directory=$(get_database_directory "${database}")
   state=$(probe_database_state "${database}")
@@ -160,24 +221,23 @@ create_from_repository() {
         "to restore it again, delete it through the API and run this script again"
       ;;
   esac
-  order=$(jq -sc '.[0] + {attempt: .[1].spec.nodes[0].backup_config.repositories[0].id}' "${directory}"/{order,creation}.json)
+  order=$(jq -sc '.[0] + {attempt: .[1].spec.nodes[0].backup_config.repositories[0].id, revised: .[2]}' \
+    "${directory}"/{order,creation}.json - <<<"${revised}")
+  echo "${order}" >"${directory}/order.json"
   # Change: etcdctl put plan-recovery/restore/${database}
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
   # Change: POST ${RECOVERY_API}/v1/databases (with restore_config)
   run_api_task POST /v1/databases "${directory}/creation.json"
 }
 
-# Postgres keeps the time of each commit. Those from before the database was created again came from the backup.
 report_restore_point() {
   local database="$1"
-  local directory instance name created_at time
+  local directory instance name created_at sql time
   directory=$(get_database_directory "${database}")
   read -r instance created_at name < <(jq -r '"\(.instances[0].id) \(.created_at) \(.spec.database_name)"' \
     "${directory}/database.json")
-  time=$(retry_once query_instance "${database}" "${instance}" "${name}" "SELECT max(at)
-    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-      generate_series(greatest(next - 100000, 3), next) AS id, pg_xact_commit_timestamp(id::text::xid8::xid) AS at
-    WHERE at < '${created_at}'" 2>/dev/null) || time=''
+  sql=$(sql_last_restored_commit created_at="${created_at}")
+  time=$(retry_once query_instance "${database}" "${instance}" "${name}" "${sql}" 2>/dev/null) || time=''
   if [[ -n "${time}" ]]; then
     info "Data loss: database ${database} is restored to ${time}, its last commit in the repository. Later ones are lost"
   else
@@ -190,11 +250,8 @@ record_missing_hosts() {
   local database="$1" voters="$2"
   local directory
   directory=$(get_database_directory "${database}")
+  jq_list_missing_hosts -nc "${directory}"/{order,request}.json >"${SCRATCH}/missing.json"
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --slurpfile order "${directory}/order.json" --arg voters "${voters}" \
-    --slurpfile request "${directory}/request.json" --arg moved "${MOVES}" '
-    def placement: [.spec | .nodes, .services | .[]? | [.host_ids[] as $host | [$host, .name // .service_id]][]];
-    $order[0].request as $old | $request[0].spec.nodes[0].name as $source_node
-    | .voters = $voters / "\n" | .moved = $moved / "\n" | .first_backups = [$source_node]
-    | .hosts[(($old | placement) - ($request[0] | placement))[][0]] = ($old.spec | {nodes, services, $source_node})'
+  edit_removal_record "${database}" --slurpfile missing "${SCRATCH}/missing.json" --arg voters "${voters}" \
+    --arg moved "${MOVES}" '. + $missing[0] | .voters = $voters / "\n" | .moved = $moved / "\n"'
 }

@@ -35,7 +35,7 @@ wait_for_jobs() {
 }
 
 # Sends a request and waits for its task. An update can outlast the script, so the next run waits for the same one.
-# The kind is removal, addition or withdrawal. The note stays in the record until the caller deletes it.
+# The kind is removal, addition, withdrawal or opening. The note stays in the record until the caller deletes it.
 update_database() {
   local database="$1" kind="$2" query="$3"
   local directory task
@@ -100,7 +100,7 @@ note_update() {
 #   superseded           it failed, and somebody else has updated the database since
 get_noted_update() {
   local database="$1"
-  local directory note updates task released=false
+  local directory note updates task is_superseded released=false
   directory=$(get_database_directory "${database}")
   note=$(jq -c '.update // empty' "${directory}/record.json")
   if [[ -z "${note}" ]]; then return 0; fi
@@ -109,14 +109,10 @@ get_noted_update() {
   task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}")
   if [[ -z "${task}" ]]; then return 0; fi
   if is_released "${database}"; then released=true; fi
-  # shellcheck disable=SC2016  # jq variables
-  api_query "/v1/databases/${database}/tasks/${task}" -c --argjson note "${note}" --arg task "${task}" \
-    --argjson updates "${updates}" --argjson released "${released}" '
-    ($note.status // .status) as $status | $note + {$task, outcome: (
-      if $status == "completed" then "completed"
-      elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
-      elif any($updates[]; .status == "completed") then "superseded"
-      else "failed" end)}'
+  is_superseded=$(jq 'any(.status == "completed")' <<<"${updates}")
+  api_get "/v1/databases/${database}/tasks/${task}" \
+    | jq_judge_update -nc --argjson note "${note}" --arg task "${task}" \
+      --argjson is_superseded "${is_superseded}" --argjson released "${released}"
 }
 
 # Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.
@@ -125,10 +121,7 @@ find_update_to_resume() {
   local directory update
   directory=$(get_database_directory "${database}")
   update=$(get_noted_update "${database}") || die_unreadable "${database}"
-  jq -nr --argjson update "${update:-null}" --arg kind "${kind}" '
-    def placement: [.spec | .nodes, .services | .[]? | [.name // .service_id, (.host_ids | sort)]] | sort;
-    select((input | placement) == (input | placement))
-    | $update | select(.kind == $kind and IN(.outcome; "running", "completed")).task' \
+  jq_find_update_to_resume -nr --argjson update "${update:-null}" --arg kind "${kind}" \
     "${directory}/request.json" "${directory}/${kind}.json"
 }
 

@@ -7,7 +7,8 @@ def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
 def texts($kind): map(select(.kind == $kind).text);
 
 input | . as $database | input as $evidence | input as $gaps
-| [.instances[]? | {id, host_id, node_name, error, status: .state} + $evidence[.id]] as $instances
+| [.instances[]? | {id, host_id, node_name, error, status: .state, database_id: $database.id}
+  + $evidence[.id]] as $instances
 | ($instances | map(select(.state.is_primary))) as $primaries
 | (.state == "failed" and listed($failed)) as $had_failed
 | [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)

@@ -14,7 +14,7 @@ def judge_silence($has_primary):
   elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
   elif listed($failed) then excused("\(.id) had failed before the recovery")
   elif listed($lost) and $has_primary then
-    problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --writes-paused")
+    problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --database \(.database_id)")
   elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
   elif .status | IN("available", "backing_up") then
     unknown("could not query \(.id) from \($host): plan-recovery/log says why")

@@ -12,6 +12,18 @@ list_repairs() {
     END { if (NR) print "copy the missing rows, between nodes with pgEdge ACE (table-diff, then table-repair), then delete " file }'
 }
 
+# This is no part of get_database_row, whose verdict decides whether a node is opened. recover.sh finds its work in the
+# removal record, so it needs to be told of a rule that somebody has put back into the spec.
+add_closed_nodes() {
+  local database="$1" row="$2"
+  local file="${SCRATCH}/sampled-${database}.json" record closed command='bash recover.sh'
+  record=$(retry_once get_removal_record "${database}" "${file}") || return
+  closed=$(get_closed_nodes - "${file}" <<<"${record}") || return
+  if ! jq -e '.closed[0]' <<<"${record}" >/dev/null; then command+=" --database ${database}"; fi
+  jq -c --arg closed "${closed}" --arg command "${command}" \
+    '.problems += ($closed / "," | map("\(.) is closed to clients since it was copied: run \($command)"))' <<<"${row}"
+}
+
 # Prints the rows of the final table.
 build_database_report() {
   local rows row database voters remote_notes follow_ups repairs unknown advice
@@ -26,6 +38,7 @@ build_database_report() {
         || die_etcd_unreadable
       row=$(jq -c '.id as $id | .new_repairs += [input | to_entries[] | select(.key | startswith("\($id)/")).value]' \
         <<<"${row} ${remote_notes}")
+      row=$(add_closed_nodes "${database}" "${row}") || die_etcd_unreadable
       repairs=$(list_repairs "${row}")
       jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
         '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"

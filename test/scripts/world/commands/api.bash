@@ -6,6 +6,7 @@ serve_api() {
   IFS=/ read -ra parts <<<"${ROUTE}"
   take GENERATION generation
   if [[ "${ROUTE}" == /v1/version ]]; then reply_recorded 200 version; fi
+  if [[ "${ROUTE}" == /v1/openapi.json ]]; then reply_openapi; fi
   if [[ "${MARK}" == M ]]; then load commands/api-changes; fi
   if is "host/${AT}/cp" uninitialised; then
     if [[ "${METHOD} ${ROUTE}" == 'POST /v1/cluster/join' ]]; then join_cluster; fi
@@ -48,6 +49,12 @@ fill_recording() {
 reply_recorded() {
   fill_recording "$2"
   reply "$1" "${JSON}"
+}
+
+# Of the API's description, the scripts only look for one field, which came with release 0.9.
+reply_openapi() {
+  if [[ "${GENERATION}" == 0.6 ]]; then reply 200 '{"properties":{}}'; fi
+  reply 200 '{"properties":{"pg_hba_conf":{}}}'
 }
 
 # reply_error STATUS NAME MESSAGE

@@ -1,0 +1,24 @@
+# Adds $hosts to a request wherever the removal $record had them. A node that has no other host is copied from the
+# $chosen node, or else from the most complete survivor.
+def add_host($host; $saved; key):
+  reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
+    if any(.[]?; key == ($item | key)) then
+      map(if key == ($item | key) then .host_ids |= . + ([$host] - .) else . end)
+    else . + [$item | .host_ids = [$host]] end);
+
+[.spec.nodes[].name] as $existing
+| [$hosts / "," | .[] | {host: .} + $record[0].hosts[.]] as $entries
+| reduce $entries[] as {$host, $nodes, $services} (.;
+  .spec.nodes |= add_host($host; $nodes; .name) | .spec.services |= add_host($host; $services; .service_id))
+| [.spec.nodes[].name] as $nodes | ($nodes - $existing) as $new
+# Hosts that were removed at different times may name different survivors.
+| ([$entries[].source_node | select(. == null or IN($existing[]))] | unique) as $recorded
+| (if $chosen != "" then $chosen elif $existing[1] == null then $existing[0]
+  elif $recorded[1] == null then $recorded[0] else null end) as $source
+| (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config))
+# A new node would inherit this setting and start from an old backup.
+| if $new != [] then del(.spec.restore_config) else . end
+| reduce ($entries[].services[]? | select(.database_connection.target_nodes)) as $service (.;
+  (.spec.services[]? | select(.service_id == $service.service_id).database_connection.target_nodes) |= (
+    (. // []) | . + ($service.database_connection.target_nodes - . | map(select(IN($new[], $record[0].closed[]?))))
+    | map(select(IN($nodes[])))))

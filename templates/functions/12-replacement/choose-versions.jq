@@ -1,0 +1,17 @@
+# Reads a restoration's order and the host entries. A host accepts only the exact versions that it lists, and a new machine
+# may have a later minor version. Prints the request with the nearest versions that all of its hosts have, or {problem}.
+def parts: split(".") | map(tonumber? // 0);
+
+input.request as $request
+| [input[] | select(IN(.id; $request.spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
+  | {id, versions: [.supported_pgedge_versions[]
+    | select(.spock_version == ($request.spec.spock_version // .spock_version)).postgres_version]}] as $hosts
+| def nearest: parts as $old
+    | [$hosts[0].versions[] | select(. as $version | all($hosts[]; IN(.versions[]; $version)))
+      | select(parts | .[0] == $old[0] and . >= $old)] | min_by(parts);
+
+[$request.spec | ., .nodes[] | .postgres_version | strings | select($hosts != [] and nearest == null)] as $missing
+| if $hosts == [] then $request
+  elif $missing == [] then $request | (.spec | ., .nodes[] | .postgres_version | strings) |= nearest
+  else {problem: ("it needs Postgres \($missing[0]) or a later minor version, but "
+    + ($hosts | map("\(.id) has \(.versions | if . == [] then "none" else join(", ") end)") | join("; ")))} end

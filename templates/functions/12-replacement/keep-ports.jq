@@ -1,0 +1,11 @@
+# Reads a request and the database's resources. Replaces each port 0, which means any free port, with the one in use.
+# A spec has one port for all instances of a node or a service, so that of the first host is taken.
+input as $request | input as $resources | $request
+| .spec.nodes |= map(. as $node
+  | first($resources["database.instance"][]?.spec
+    | select(($node.port // $request.spec.port) == 0 and .node_name == $node.name and .host_id == $node.host_ids[0])
+    | select(.port > 0) | $node + {port}) // $node)
+| (.spec.services | arrays) |= map(. as $service
+  | first($resources["swarm.service_instance_spec"][]?
+    | select($service.port == 0 and .service_spec.service_id == $service.service_id)
+    | select(.host_id == $service.host_ids[0] and .port > 0) | $service + {port}) // $service)
