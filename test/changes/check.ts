@@ -1,19 +1,48 @@
-// check.ts DIRECTORY     fails on a change that the fake world has recorded there, and that its script does not list
-// check.ts --unmatched   fails on a declared change that no test has matched; run it after all tests
+// check.ts DIRECTORY           fails on a change that the fake world has recorded there, and that its script does not
+//                              list, or lists only for an option that was not given
+// check.ts --usual DIRECTORY   fails if the records there, of a usual recovery, contradict the conditions of the lists
+// check.ts --unmatched         fails on a declared change that no test has matched; run it after all tests
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { findChangesWithoutFlag, findWrongConditions } from './conditions.ts';
 import { findUndeclaredChanges, findUnmatchedDeclarations } from './drift.ts';
 
-function checkRecords(directory: string): readonly string[] {
+/** Each script is in DIGEST.sh, and its calls for each set of options in DIGEST.FLAGS.calls. */
+function readRecords(directory: string) {
   const read = (name: string) => readFileSync(join(directory, name), 'utf8');
-  return readdirSync(directory)
-    .filter((name) => name.endsWith('.calls'))
-    .flatMap((name) => {
-      const records = new Set(read(name).split('\0\x1e\0').slice(0, -1));
-      const calls = [...records].map((record) => record.split('\0'));
-      return findUndeclaredChanges(read(name.replace(/calls$/u, 'sh')), calls);
+  const names = readdirSync(directory);
+  return names
+    .filter((name) => name.endsWith('.sh'))
+    .map((scriptName) => {
+      const runs = names
+        .filter(
+          (name) => name.startsWith(scriptName.slice(0, -'sh'.length)) && name.endsWith('.calls'),
+        )
+        .map((name) => ({
+          flags: name.split('.').slice(1, -1),
+          calls: [...new Set(read(name).split('\0\x1e\0').slice(0, -1))].map((record) =>
+            record.split('\0'),
+          ),
+        }));
+      return { script: read(scriptName), runs, calls: runs.flatMap(({ calls }) => calls) };
     });
+}
+
+function checkRecords(directory: string): readonly string[] {
+  return readRecords(directory).flatMap(({ script, runs, calls }) => [
+    ...findUndeclaredChanges(script, calls),
+    // A test that calls a single function has no command line.
+    ...runs
+      .filter(({ flags }) => flags.includes('--apply'))
+      .flatMap((run) => findChangesWithoutFlag(script, run.calls, run.flags)),
+  ]);
+}
+
+function checkUsualRecovery(directory: string): readonly string[] {
+  const records = readRecords(directory);
+  if (records.length === 0) return ['no change was recorded'];
+  return records.flatMap(({ script, calls }) => findWrongConditions(script, calls));
 }
 
 async function checkDeclarations(): Promise<readonly string[]> {
@@ -31,11 +60,16 @@ function report(problems: readonly string[], advice: string): void {
   process.exitCode = 1;
 }
 
-const [argument = ''] = process.argv.slice(2);
+const [argument = '', directory = ''] = process.argv.slice(2);
 if (argument === '--unmatched') {
   report(
     await checkDeclarations(),
     'No test makes these changes. Add one, or correct the comment:',
+  );
+} else if (argument === '--usual') {
+  report(
+    checkUsualRecovery(directory),
+    'Correct the When and Rarely comments of these changes (see templates/README.md):',
   );
 } else {
   report(

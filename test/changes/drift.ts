@@ -3,7 +3,7 @@
 import { appendFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { declarationPattern } from '../../compiler/emit/changes/collect.ts';
 import { readChangeList } from '../../compiler/emit/changes/list.ts';
-import { type Argv, createMatcher, needsListing, spell } from './match.ts';
+import { type Argv, createMatcher, describeCall, getScriptName, needsListing } from './match.ts';
 
 const cache = new URL('../../.cache/', import.meta.url);
 const matchedFile = new URL('matched-changes', cache);
@@ -18,17 +18,19 @@ export function findUndeclaredChanges(script: string, calls: readonly Argv[]): r
   mkdirSync(cache, { recursive: true });
   appendFileSync(matchedFile, [...matched].join(''));
 
-  const [, name] = /^# (\S+):/mu.exec(script) ?? [];
   return calls
     .filter((argv) => needsListing(argv) && match(argv).length === 0)
-    .map((argv) => `${name} does not list:  # Change: ${spell(argv)[0].join(' ')}`);
+    .map((argv) => `${getScriptName(script)} does not list:  # Change: ${describeCall(argv)}`);
 }
 
 /** The declarations of these scripts that no test has matched since .cache/matched-changes was removed. */
 export function findUnmatchedDeclarations(scripts: readonly string[]): readonly string[] {
   const matched = new Set(readFileSync(matchedFile, 'utf8').split('\n'));
   const declared = new Set(scripts.flatMap((script) => [...listDeclarations(script).values()]));
-  return [...declared].filter((declaration) => !matched.has(declaration));
+  // SQL runs against a real Postgres, outside the fake world. test/conventions ties its declarations to their files.
+  return [...declared].filter(
+    (declaration) => !matched.has(declaration) && !declaration.includes(': psql '),
+  );
 }
 
 /** `FUNCTION: COMMAND` by line, as written. That is the same in every script. */

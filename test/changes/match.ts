@@ -2,6 +2,7 @@
 
 import type { Change } from '../../compiler/emit/changes/list.ts';
 import { isReadOnly } from '../conventions/changes.ts';
+import { getSql, isDeclaredSql, isWritingSql } from './sql.ts';
 
 /** A program and its arguments. */
 export type Argv = readonly string[];
@@ -21,6 +22,7 @@ export function needsListing([program = '', ...args]: Argv): boolean {
 }
 
 function isQuery(argv: Argv): boolean {
+  if (isWritingSql(getSql(argv) ?? '')) return false;
   const words = argv[0] === 'curl' ? argv : spell(argv)[0];
   const query = /^(psql|rclone backend) |^docker (exec .* psql |service logs )| (--)?version$/su;
   return isReadOnly(words) || query.test(words.join(' '));
@@ -66,8 +68,14 @@ export function createMatcher(changes: readonly Change[]): (argv: Argv) => reado
   const patterns = changes.map((change) => ({ change, pattern: toPattern(change.command) }));
   return (argv) => {
     const texts = spell(argv).map((words) => words.map((word) => `\0${word}`).join(''));
+    const sql = getSql(argv) ?? '';
+    const isWriting = isWritingSql(sql);
     return patterns
-      .filter(({ pattern }) => texts.some((text) => pattern.test(text)))
+      .filter(({ change: { command }, pattern }) =>
+        command.startsWith('psql ')
+          ? isWriting && isDeclaredSql(command, sql)
+          : texts.some((text) => pattern.test(text)),
+      )
       .map(({ change }) => change);
   };
 }
@@ -95,4 +103,14 @@ function convertWord(word: string): string {
       ? '[^\\0]+'
       : found.replace(/[$()*+.?[\\\]^{|}]/u, '\\$&');
   });
+}
+
+/** A call as a declaration would spell it. */
+export function describeCall(argv: Argv): string {
+  const sql = getSql(argv);
+  return sql === undefined ? spell(argv)[0].join(' ') : `psql ${sql.trim().replace(/\s+/gu, ' ')}`;
+}
+
+export function getScriptName(script: string): string {
+  return /^# (\S+):/mu.exec(script)?.[1] ?? '';
 }

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { readChangeList } from '../../compiler/emit/changes/list.ts';
+import { findChangesWithoutFlag, findWrongConditions } from '../changes/conditions.ts';
 import { createMatcher, needsListing } from '../changes/match.ts';
 
 function isMatch(command: string, call: string): boolean {
@@ -37,4 +38,46 @@ test.each([
   ['docker kill a', true],
 ])('%s must be listed: %s', (call, want) => {
   expect(needsListing(call.split(' '))).toBe(want);
+});
+
+const toPsql = (sql: string) => ['docker', 'exec', 'postgres', 'psql', '-c', sql];
+
+test.each([
+  ["SELECT spock.sync_event() - '0/0'", true],
+  ['ALTER SYSTEM RESET a', true],
+  ["SELECT * FROM pg_control_checkpoint() WHERE kind = 'DELETE' -- no UPDATE", false],
+])('the SQL %s must be listed: %s', (sql, want) => {
+  expect(needsListing(toPsql(sql))).toBe(want);
+});
+
+const listing = `#!/bin/bash
+# a.sh: title
+# Changes, by step
+#   stop:
+#       docker kill a  @stop:1
+#       docker kill b  [rarely, if --force is given]  @stop:2
+#       psql SELECT pg_switch_wal()  [if it archives]  @stop:3
+
+`;
+const kill = (name: string) => ['docker', 'kill', name];
+
+test('a declaration matches only the SQL that it names', () => {
+  const match = createMatcher(readChangeList(listing) ?? []);
+  expect(match(toPsql('SELECT pg_walfile_name(pg_switch_wal() - 1)'))).toHaveLength(1);
+  expect(match(toPsql('SELECT spock.sync_event()'))).toEqual([]);
+});
+
+test('a usual recovery makes every change without a condition, and no rare one', () => {
+  expect(findWrongConditions(listing, [kill('a')])).toEqual([]);
+  expect(findWrongConditions(listing, [kill('b')])).toEqual([
+    'a.sh made a change that it lists as rare: docker kill b',
+    'a.sh did not make a change that has no condition: docker kill a  @stop:1',
+  ]);
+});
+
+test('a change that is listed for an option needs that option', () => {
+  expect(findChangesWithoutFlag(listing, [kill('b')], ['--force'])).toEqual([]);
+  expect(findChangesWithoutFlag(listing, [kill('a'), kill('b')], [])).toEqual([
+    expect.stringMatching(/: docker kill b$/u),
+  ]);
 });

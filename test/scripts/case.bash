@@ -199,6 +199,17 @@ run_function() {
 
 # ---- assertions
 
+# From here on, the world records its changes for assert_usual_changes.
+record_changes() {
+  mkdir -- "${WORLD}/changes"
+}
+
+# The scripts have made every change that they list without a condition, and none that they list as rare.
+assert_usual_changes() {
+  local problems
+  problems=$(cd "${TEST_HOME}/.." && test/tools/tsx test/changes/check.ts --usual "${WORLD}/changes") || fail "${problems}"
+}
+
 assert_fix() {
   grep -F '  Fix: ' <<<"${output}" | grep -qF -- "$1" || fail "the fix does not contain '$1': ${output}"
 }

@@ -27,6 +27,25 @@ export interface Change extends DeclaredChange {
   readonly line: number;
 }
 
+export function isRare({ step, conditions }: DeclaredChange): boolean {
+  return [...step.conditions, ...conditions].some((condition) => condition.isRare);
+}
+
+/** Completes the warning "Cannot be undone: ...". It is empty if every change can be. */
+export function describeIrreversible(changes: readonly DeclaredChange[]): string {
+  const irreversible = changes.filter(({ isIrreversible }) => isIrreversible);
+  const usual = irreversible
+    .filter((change) => !isRare(change))
+    .map(({ command, note, step, conditions }) => {
+      const condition = [...step.conditions, ...conditions].map(({ text }) => text).join(', and ');
+      return `${command}${note && ` (${note})`}${condition && `, if ${condition}`}`;
+    });
+  const rare = irreversible.some(isRare)
+    ? ['on rarer paths, the changes that its header marks with "!"']
+    : [];
+  return irreversible.length === 0 ? '' : `${[...new Set(usual), ...rare].join('; ')}.`;
+}
+
 export function formatChangeList(changes: readonly DeclaredChange[]): string {
   const steps = new Map<string, readonly DeclaredChange[]>();
   for (const change of changes) {

@@ -39,15 +39,24 @@ export function indexFunctions({ main, functions }: Sections): ReadonlyMap<strin
   return new Map(all.map(({ name, text }) => [name, text]));
 }
 
+/** The conditions that a main section marks with `When`. The library, which knows no plan, may call them rare. */
+export function listExpectedConditions({ main }: Sections): readonly string[] {
+  return main.text.match(/(?<=^ *# When: ).*/gmu) ?? [];
+}
+
 /** The code of the functions that a script reaches without meeting a rare condition. */
-export function findUsualFunctions(sections: Sections): readonly string[] {
+export function findUsualFunctions(
+  sections: Sections,
+  expected: readonly string[] = [],
+): readonly string[] {
+  const isUnusual = ({ text, isRare }: Condition) => isRare && !expected.includes(text);
   const functions = indexFunctions(sections);
   // A utility such as recover.sh has no runtime to call its functions.
   const reached = new Set([functions.get('runtime') ?? sections.main.text]);
   for (const code of reached) {
     for (const { node, conditions } of listConditionalNodes(code)) {
       const callee = node.kind === 'word' ? functions.get(node.text) : undefined;
-      if (callee !== undefined && !conditions.some(({ isRare }) => isRare)) reached.add(callee);
+      if (callee !== undefined && !conditions.some(isUnusual)) reached.add(callee);
     }
   }
   return [...reached];

@@ -3,7 +3,7 @@
 import { sha256 } from '../../io/sha256.ts';
 import { compareText } from '../../text/characters.ts';
 import { readFileHeading, readSubjectHeading } from '../headings.ts';
-import { findUsualFunctions } from './paths.ts';
+import { findUsualFunctions, listExpectedConditions } from './paths.ts';
 import type { ScriptKind } from './reading-list.ts';
 import { locateSections, type Section, sumLines } from './sections.ts';
 import type { ChangeSummary } from './summary.ts';
@@ -42,9 +42,9 @@ export function arrangeBySubject(kinds: readonly ScriptKind[], summary: ChangeSu
     const sections = locateSections(kind.text);
     return { kind, path, sections, isUsual: kind.paths.some(isUsualPath) };
   });
-  const usualCode = new Set(
-    scripts.flatMap(({ isUsual, sections }) => (isUsual ? findUsualFunctions(sections) : [])),
-  );
+  const usual = scripts.flatMap(({ isUsual, sections }) => (isUsual ? sections : []));
+  const expected = usual.flatMap(listExpectedConditions);
+  const usualCode = new Set(usual.flatMap((sections) => findUsualFunctions(sections, expected)));
   const functions = mergeInOrder(
     scripts.map(({ path, sections }) => sections.functions.map((each) => ({ ...each, path }))),
   );

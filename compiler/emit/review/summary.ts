@@ -1,7 +1,7 @@
 // Arranges the changes of a plan for a reviewer: the usual recovery first, and rarer paths after it.
 
 import type { Plan, Script } from '../../plan/ir.ts';
-import { type Change, readChangeList } from '../changes/list.ts';
+import { type Change, isRare, readChangeList } from '../changes/list.ts';
 import { summarizeScript } from '../parts.ts';
 
 export interface SummaryChange extends Omit<Change, 'step' | 'conditions'> {
@@ -76,10 +76,6 @@ export function summarizeChanges(
     rare: expected.map(({ rare }) => rare).filter(({ changes }) => changes.length > 0),
     other: scripts.filter(({ when }) => when !== 'always').map(({ all }) => all),
   };
-}
-
-function isRare({ step, conditions }: Change): boolean {
-  return [...step.conditions, ...conditions].some((condition) => condition.isRare);
 }
 
 /** Joins the conditions of each change, and lists a repeated change once. */

@@ -2,7 +2,7 @@
 
 import type { Plan, Script } from '../../plan/ir.ts';
 import { collectChanges } from '../changes/collect.ts';
-import { formatChangeList } from '../changes/list.ts';
+import { describeIrreversible, formatChangeList } from '../changes/list.ts';
 import { render } from '../render.ts';
 import type { Templates } from '../templates.ts';
 import { declareConstants, getPlanConstants, getScriptConstants } from './constants.ts';
@@ -43,16 +43,21 @@ export function createScriptEmitter(
     const constants = {
       ...getScriptConstants(script, view),
       ...planConstants,
-      IRREVERSIBLE: parts.irreversible,
       OPTION_SYNTAX: new Map([...commonOptions, ...getOptionSyntax(rendered)]),
     };
     const changes = collectChanges({ main: parts.main, library: changing, constants });
+    // A template says in its own words what cannot be undone. One that does not is never silent about it.
+    const warning = parts.irreversible === '' ? describeIrreversible(changes) : '';
     const text = render(templates.script, {
       ...view,
       ...parts,
+      warning,
       changes: formatChangeList(changes),
       preamble,
-      constants: declareConstants(constants, variables),
+      constants: declareConstants(
+        { ...constants, IRREVERSIBLE: parts.irreversible || warning },
+        variables,
+      ),
       functions,
       runtime,
     });

@@ -66,6 +66,7 @@ function buildPlanView(plan: Plan, hosts: readonly HostView[], recoveryHost: Hos
       .filter(({ role, when }) => role === 'remove' && when === 'always')
       .map(({ subject }) => subject),
     totalLoss,
+    restoresBackup: !usesLocalData,
     restart: recovery.restart,
     restartsTogether: recovery.restart === 'all-at-once',
     snapshot: {

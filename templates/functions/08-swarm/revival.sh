@@ -6,11 +6,13 @@ assess_swarm() {
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
     SWARM_ACTION='create'
+    # Rarely: this machine has no Swarm or no stack
     require_stack_source 'this machine is not in a Swarm'
     report_new_swarm_settings
     return
   elif has_stale_swarm_address; then
     SWARM_ACTION='replace'
+    # Rarely: this host has moved
     require_stack_source 'a Swarm cannot follow this machine to its new address'
     report_new_swarm_settings
     return
@@ -125,6 +127,7 @@ require_own_service() {
   existing=$(get_service_names)
   if has_marker deploying || ! is_listed "${SERVICE}" "${existing}"; then
     SWARM_ACTION='create'
+    # Rarely: this machine has no Swarm or no stack
     require_stack_source "the Swarm has no complete stack with service ${SERVICE}"
   fi
 }

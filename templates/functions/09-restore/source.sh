@@ -11,6 +11,7 @@ require_recoverable_host() {
   require_renamable_data
   require_free_loopback_ports
   require_service_as_planned "${directory}"
+  # Rarely: a backup is restored
   if [[ -e "${SCRATCH}/backup/running.json" ]]; then
     version=$(get_installed_version)
     require_version_of_backup 'this machine' "${version}"
@@ -41,6 +42,7 @@ select_source() {
     require_no_running_server
     die_with_backups "${DATA_DIR} holds no Control Plane data"
   fi
+  # Rarely: a backup is restored
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
@@ -179,6 +181,7 @@ report_backup_loss() {
 }
 
 # Exits because this host's data cannot be used, and lists the other sources.
+# Rarely: this host's data cannot be used
 die_with_backups() {
   local problem="$1"
   local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parseFunctions } from '../../../compiler/bash/functions.ts';
 import { emitBundle } from '../../../compiler/bundle/bundle.ts';
@@ -6,7 +7,9 @@ import { stripValues } from '../../../compiler/emit/parts.ts';
 import { findUsualFunctions } from '../../../compiler/emit/review/paths.ts';
 import { locateSections } from '../../../compiler/emit/review/sections.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { unwrap } from '../../tools/unwrap.ts';
 import { inventoryOf } from '../inventories.ts';
 import { filesOf, lost } from '../review/delivered.ts';
 
@@ -60,7 +63,22 @@ test('the code of the usual recovery comes first, without what only a rare path 
     expect.arrayContaining(['require_quorum_lost', 'revive_swarm', 'hold_promotions']),
   );
   expect(remaining).toEqual(
-    expect.arrayContaining(['create_swarm', 'apply_new_address', 'prune_backups']),
+    expect.arrayContaining(['create_swarm', 'apply_new_address', 'load_backup', 'prune_backups']),
+  );
+});
+
+test('what a total loss needs is part of its usual recovery', () => {
+  const text = readFileSync(
+    new URL('../../../generated/total-loss/inventory.json', import.meta.url),
+    'utf8',
+  );
+  const plans = buildPlans(unwrap(parseInventory(text, 'total-loss')).inventory);
+  const review = [...emitBundle(plans, null, loadTemplates())].find(
+    ({ path }) => path === 'REVIEW.md',
+  );
+  const [usual = ''] = review?.text.split('\n## The remaining code\n') ?? [];
+  expect(listFunctionLinks(usual).map(([, name]) => name)).toEqual(
+    expect.arrayContaining(['load_backup', 'require_stack_source', 'create_swarm']),
   );
 });
 

@@ -96,11 +96,19 @@ test('every planned script has a checkbox, in order, under its host', () => {
 });
 
 test('irreversible changes are marked at their scripts', () => {
-  const text = runbook({ servers: ['alive', 'returning', 'returning'] });
-  expect(text.match(/^.*Cannot be undone.*$/gmu)).toEqual([
-    expect.stringContaining('`01-prepare-on-s-1.sh`'),
-    expect.stringContaining('`04-start-on-s-1.sh`'),
-  ]);
+  const world = { servers: ['alive', 'returning', 'returning'] } as const;
+  const marked = runbook(world).match(/(?<=^- \[ \] `)\S+(?=`.*Cannot be undone)/gmu);
+  const irreversible = [...scriptTexts(planOf(world))]
+    .filter(
+      ([path, text]) =>
+        /^\d/u.test(path) && /^# +! /mu.test(text.replace('# ! cannot be undone', '')),
+    )
+    .map(([path]) => path);
+  expect(marked).toEqual(irreversible);
+  expect(marked).toEqual(
+    expect.arrayContaining(['01-prepare-on-s-1.sh', '04-start-on-s-1.sh', '05-reattach-on-s-2.sh']),
+  );
+  expect(marked).not.toContain('02-restore-on-s-1.sh');
 });
 
 test.each<readonly [string, Readonly<Record<string, unknown>>, RegExp]>([
