@@ -1,8 +1,8 @@
 # Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
 # that advice can be pasted. Errors and progress reports only name commands.
 add_sudo() {
-  local commands='bash [^ 0-9-]|systemctl |journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
-  commands+='|docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
   commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
