@@ -43,15 +43,15 @@ export function buildReviewView(review: Review) {
     parts: [
       {
         isUsual: true,
-        lists: [{ title: 'The usual recovery', scripts: summary.usual.map(describeScript) }],
+        lists: [{ title: 'The usual recovery', scripts: describeScripts(summary.usual) }],
         walkthroughs: describeWalkthroughs(summary.usual),
         code: describeCode(parts.usual),
       },
       {
         isUsual: false,
         lists: [
-          { title: 'Rarer paths of the same scripts', scripts: summary.rare.map(describeScript) },
-          { title: 'Scripts that run only on request', scripts: summary.other.map(describeScript) },
+          { title: 'Rarer paths of the same scripts', scripts: describeScripts(summary.rare) },
+          { title: 'Scripts that run only on request', scripts: describeScripts(summary.other) },
         ],
         walkthroughs: describeWalkthroughs(summary.other),
         code: describeCode(parts.other),
@@ -66,21 +66,42 @@ export function buildReviewView(review: Review) {
   };
 }
 
-function describeScript({ path, title, similar, changes }: ScriptChanges) {
-  const described = changes.map(({ command, note, place, ...change }) => ({
-    ...change,
-    command: [code(command)] satisfies Inline,
-    note: note === '' ? null : [note],
-    link: linkToPlace(path, place),
-  }));
-  return {
-    path,
-    title: [title],
-    similar: abbreviateList(similar),
-    groups: groupByCondition(described).map((group) => ({
-      condition: group.condition === '' ? null : [group.condition],
-      changes: group.changes,
-    })),
+function describeScripts(scripts: readonly ScriptChanges[]) {
+  const findEarlierScript = createRepetitionFinder();
+  return scripts.map(({ path, title, similar, changes }) => {
+    const repeated: string[] = [];
+    const groups = groupByCondition(changes).flatMap(({ condition, changes: group }) => {
+      if (repeated.some((outer) => condition.startsWith(outer))) return [];
+      const all =
+        condition === '' ? [] : changes.filter((each) => each.condition.startsWith(condition));
+      const sameAs = findEarlierScript(path, all);
+      if (sameAs !== '') repeated.push(condition);
+      return {
+        condition: condition === '' ? null : [condition],
+        sameAs,
+        isIrreversible: all.some(({ isIrreversible }) => isIrreversible),
+        changes: (sameAs === '' ? group : []).map(({ command, note, place, isIrreversible }) => ({
+          command: [code(command)] satisfies Inline,
+          note: note === '' ? null : [note],
+          isIrreversible,
+          link: linkToPlace(path, place),
+        })),
+      };
+    });
+    return { path, title: [title], similar: abbreviateList(similar), groups };
+  });
+}
+
+/** Several scripts make the same long series of changes, such as a promotion. It is listed only for the first. */
+function createRepetitionFinder() {
+  const firstPaths = new Map<string, string>();
+  return (path: string, changes: ScriptChanges['changes']): string => {
+    const key = JSON.stringify(
+      changes.map(({ command, note, condition }) => [command, note, condition]),
+    );
+    const first = firstPaths.get(key) ?? path;
+    firstPaths.set(key, first);
+    return first === path || changes.length < 4 ? '' : first;
   };
 }
 

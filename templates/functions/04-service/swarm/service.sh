@@ -123,7 +123,7 @@ kill_containers() {
 start_service() { release_service "${SERVICE}" --replicas 1; }
 
 # Stops a returning host's Control Plane once its gate is closed. This needs no manager: see hold_service.
-# When: it is running
+# When: its Control Plane is running
 stop_returning_service() { kill_containers; }
 
 # Starts a returning host's Control Plane once its gate is open, and waits until its API answers.
