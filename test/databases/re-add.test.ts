@@ -253,6 +253,26 @@ test('after a timeout, the next run waits for the same update', async () => {
   expect(cluster.changes).toEqual([update]);
 });
 
+test('a copy is waited for while it grows, and reported when it stalls', async () => {
+  const { cluster, call, read } = await startHost();
+  const record = { created_at: cluster.database.created_at, hosts: {}, copied: ['n2'] };
+  cluster.etcd.set('plan-recovery/removed/db1', JSON.stringify(record));
+  cluster.task = { status: 'running' };
+  const path = '/v1/databases/db1/tasks/t';
+  const entry = { timestamp: 'TIME', fields: { resource_type: 'database.subscription' } };
+  cluster.overrides.set(`GET ${path}/log?limit=1`, [200, { entries: [entry] }]);
+  cluster.onRequest = () => {
+    const member = { xlog_location: Math.min(Number(read('clock')), 240) * 1e6 };
+    cluster.etcd.set('/patroni/db1:n2/members/db1-n2-9ptayhma', JSON.stringify(member));
+  };
+  expectExit(
+    await call('re-add-host-2', `load_databases; wait_for_task copy ${path} db1`),
+    75,
+    '(180 s): running, database.subscription at TIME, n2 has written 180 MB',
+    'n2 has written 240 MB, no progress for 600 s',
+  );
+});
+
 test('refreshes Patroni for a member that joined after the last update', async () => {
   const { cluster, run, call } = await replaceHost2();
   cluster.database.instances = cluster.database.instances.filter(

@@ -112,25 +112,10 @@ die_unreadable() {
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
 
-# Turns the API's response into an update request. GET omits secrets and rounds 8589934592 bytes to 8.6GB,
-# which POST would reject or treat as a change, so both are taken from the stored spec on standard input.
+# Turns the API's response into an update request, with the help of the stored spec on standard input.
 build_update_request() {
   local database_file="$1"
-  jq -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}" '
-    def complete($stored):
-      if type == "object" and ($stored | type) == "object" then
-        ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .
-        | with_entries(.key as $key | .value |= complete($stored[$key]))
-      elif type == "array" and ($stored | type) == "array" then
-        [range(length) as $i | .[$i] | complete($stored[$i])]
-      elif type == "string" and ($stored | type) == "number" and endswith("B") then $stored | tostring
-      else . end;
-
-    input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
-    # These fields only apply when a node or a service is created.
-    | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
-    # Control Plane 0.7 created services without this field. Later versions require it.
-    | (.spec.services[]? | select(.connect_as == "").connect_as) = $user'
+  jq_build_update_request -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}"
 }
 
 # An update would wait forever for a host that is down, and would be rejected if a service has no user.
@@ -138,12 +123,8 @@ require_valid_update() {
   local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
   local directory down users
   directory=$(get_database_directory "${database}")
-  down=$(jq -nr --arg removed "${removed_hosts}" '
-    input as $request | input as $database | input as $hosts
-    | [($request.spec | .nodes, .services | .[]?.host_ids[]),
-      ($database | .instances, .service_instances | .[]?.host_id)]
-    | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
-    | unique | join(",")' "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
+  down=$(jq_list_unhealthy_hosts -nr --arg removed "${removed_hosts}" \
+    "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
   if [[ -n "${down}" ]]; then
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
       "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
@@ -177,16 +158,52 @@ run_api_task() {
   jq -r '.task.task_id // empty' "${response_file}"
 }
 
+# Waits for as long as the task makes progress. It is stalled after DEADLINE_TASK seconds without any.
 wait_for_task() {
   local subject="$1" path="$2" database="${3:-}"
   local period remedy="cancel it with GET ${path}/cancel"
   if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
-  if ! poll_until "${DEADLINE_TASK}" "${subject}" finished probe_task "${path}" "${SCRATCH}/task.json"; then
-    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
+  if ! follow_task "${subject}" "${path}" "${database}"; then
+    die 75 "timed out waiting for ${subject}: ${LAST_STATE}" \
       "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
   fi
   period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
   debug "The Control Plane ran ${subject} ${period}"
+}
+
+# Fails if the task stalls, and says why in LAST_STATE. A node that follows a busy source always seems to make progress,
+# so it also fails after a day.
+follow_task() {
+  local subject="$1" path="$2" database="$3"
+  local started elapsed status sample progress='' progressed=0 next_report=5
+  started=$(get_uptime)
+  until status=$(probe_task "${path}" "${SCRATCH}/task.json") && [[ "${status}" == 'finished' ]]; do
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= next_report || elapsed - progressed >= DEADLINE_TASK)); then
+      if sample=$(get_task_progress "${path}" "${database}") && [[ "${sample}" != "${progress}" ]]; then
+        progress="${sample}" progressed="${elapsed}"
+      fi
+      LAST_STATE="${status}${progress:+, ${progress}}"
+      if ((elapsed - progressed >= 60)); then LAST_STATE+=", no progress for $((elapsed - progressed)) s"; fi
+      if ((elapsed - progressed >= DEADLINE_TASK || elapsed >= DEADLINE_TASK + 86400)); then return 1; fi
+      info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Prints the task's latest step, and how much each node that it copies has written. Fails if that could not be read.
+get_task_progress() {
+  local path="$1" database="$2"
+  local log directory copied='[]' keys='{}'
+  log=$(api_get "${path}/log?limit=1" 2>/dev/null) || return
+  if [[ -n "${database}" ]]; then
+    directory=$(get_database_directory "${database}")
+    copied=$(jq -c '.copied // []' "${directory}/record.json")
+  fi
+  if [[ "${copied}" != '[]' ]]; then keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return; fi
+  jq_describe_task_progress -nr --argjson copied "${copied}" <<<"${log} ${keys}" 2>/dev/null
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.
@@ -216,17 +233,7 @@ is_released() {
 # repository's endpoint or its path on the host.
 list_repositories() {
   local entry="$1"
-  jq -r --arg host "${HOST}" '.spec as $spec | $spec.nodes[] as $node
-    | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
-    | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
-    | (if .type | IN("posix", "cifs") | not then
-         "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
-       else (.base_path // "/") as $path
-         | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
-         | max_by(.destination_path | length)
-         | if . == null then $path else .host_path + $path[(.destination_path | length):] end
-       end) as $place
-    | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' <<<"${entry}"
+  jq_list_repositories -r --arg host "${HOST}" <<<"${entry}"
 }
 
 # Records the databases and instances that had already failed, so that they do not fail verification.

@@ -1,7 +1,6 @@
 # Turns a database's old spec into a request that restores $node from its first repository, on one of the $healthy hosts.
-# The services follow with the other hosts. The user's scripts have already run on this data, so only ours runs.
-.id = $id | .spec as $spec | del(.spec | .services, .restore_config)
-| .spec.scripts = {post_init: [$settings, $script]}
+# The services follow with the other hosts. The user's scripts have already run on this data.
+.id = $id | .spec as $spec | del(.spec | .services, .scripts, .restore_config)
 | .spec.nodes |= map(select(.name == $node)
   | .host_ids |= map(select(IN($healthy[])))[:1]
   | .restore_config = {source_database_id: $id, source_node_name: $node, source_database_name: $spec.database_name,

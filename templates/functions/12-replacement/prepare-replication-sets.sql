@@ -1,6 +1,7 @@
 -- After a restore, the Control Plane reads the replication sets, drops Spock, and adds each table again. That fails halfway
 -- for a partition, which it has already added with its parent, and for a row filter, which it reads as a parse tree. This
 -- edits Spock's catalog just before it is read and dropped. The parent stays, because Spock copies partitions through it.
+-- Writes: Spock's catalog of replication sets
 DO $$ BEGIN
   SET LOCAL search_path = spock;
   IF to_regclass('replication_set_table') IS NULL THEN RETURN; END IF;

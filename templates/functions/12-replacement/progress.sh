@@ -24,11 +24,8 @@ get_survivor_progress() {
 # Prints ready if every node in the request has a primary on one of the request's hosts.
 probe_primaries() {
   local database="$1" request_file="$2"
-  get_database "${database}" | jq -nr --slurpfile request "${request_file}" '
-    [input.instances[]? | select(.postgres.role == "primary")] as $primaries
-    | [$request[0].spec.nodes[] | . as {$name, $host_ids}
-      | select(any($primaries[]; .node_name == $name and IN(.host_id; $host_ids[])) | not).name]
-    | if . == [] then "ready" else "no primary on \(join(", "))" end' 2>/dev/null || echo unknown
+  get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null \
+    || echo unknown
 }
 
 # Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.

@@ -75,15 +75,23 @@ plan_attempts() {
 # Prints a request that restores one node of the spec on standard input, or nothing if none of its hosts is up.
 build_creation_request() {
   local database="$1" node="$2"
-  local healthy revised name statements settings script
+  local healthy
   healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
-  revised=$(cat)
-  name=$(jq -r .spec.database_name <<<"${revised}")
+  jq_build_creation_request -c --arg id "${database}" --arg node "${node}" --argjson healthy "${healthy}" \
+    | assign_new_repositories
+}
+
+# Prints a request with the script that gets the Control Plane through the replication sets of the restored data.
+add_restore_script() {
+  local request_file="$1"
+  local name statements settings script
+  name=$(jq -r .spec.database_name "${request_file}")
+  # Change: psql DELETE FROM replication_set_table ... (run by the Control Plane, before it creates Spock again)
   statements=$(sql_prepare_replication_sets)
   settings=$(sql_set_statements database="${name}" statements="${statements}")
   script=$(sql_run_in_database)
-  jq_build_creation_request -c --arg id "${database}" --arg node "${node}" --argjson healthy "${healthy}" \
-    --arg settings "${settings}" --arg script "${script}" <<<"${revised}" | assign_new_repositories
+  jq -c --arg settings "${settings}" --arg script "${script}" '.spec.scripts.post_init = [$settings, $script]' \
+    "${request_file}"
 }
 
 describe_restoration() {
@@ -226,8 +234,9 @@ create_from_repository() {
   echo "${order}" >"${directory}/order.json"
   # Change: etcdctl put plan-recovery/restore/${database}
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
+  add_restore_script "${directory}/creation.json" >"${SCRATCH}/restore-request.json"
   # Change: POST ${RECOVERY_API}/v1/databases (with restore_config)
-  run_api_task POST /v1/databases "${directory}/creation.json"
+  run_api_task POST /v1/databases "${SCRATCH}/restore-request.json"
 }
 
 report_restore_point() {

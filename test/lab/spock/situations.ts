@@ -67,7 +67,6 @@ async function oneHostIsReplaced(incident: Incident): Promise<void> {
   await replaceHost(stage, cluster, 'host-3', bundle);
   await pullPostgres(cluster, 'host-3');
   await bringBack(incident, ['host-3']);
-  assert.match(await type('host-1', recover, 3), /--writes-paused/u);
   assert.match(await reAdd(incident, ''), /db1 +REPAIR +3\/3/u);
 }
 

@@ -1,0 +1,16 @@
+# Reads the spec in etcd, and prints the API's description of that $database as an update request that changes nothing.
+# GET omits secrets and rounds 8589934592 bytes to 8.6GB, which POST would reject or treat as a change.
+def complete($stored):
+  if type == "object" and ($stored | type) == "object" then
+    ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .
+    | with_entries(.key as $key | .value |= complete($stored[$key]))
+  elif type == "array" and ($stored | type) == "array" then
+    [range(length) as $i | .[$i] | complete($stored[$i])]
+  elif type == "string" and ($stored | type) == "number" and endswith("B") then $stored | tostring
+  else . end;
+
+input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
+# These fields only apply when a node or a service is created.
+| del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
+# Control Plane 0.7 created services without this field. Later versions require it.
+| (.spec.services[]? | select(.connect_as == "").connect_as) = $user
