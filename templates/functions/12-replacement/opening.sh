@@ -71,7 +71,8 @@ has_unfinished_addition() {
   local database="$1"
   local directory
   directory=$(get_database_directory "${database}")
-  jq -e '.copied[0] or .first_backups[0]' "${directory}/record.json" >/dev/null || needs_opening "${database}"
+  jq -e '.copied[0] or .closed[0] or .first_backups[0]' "${directory}/record.json" >/dev/null \
+    || needs_opening "${database}"
 }
 
 describe_unfinished_addition() {
@@ -128,8 +129,14 @@ open_database() {
   edit_removal_record "${database}" --arg closed "${closed}" '.closed = $closed / ","'
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (opens the new nodes, and adds their replicas and services)
   update_database "${database}" opening ''
-  show_closed_nodes "${database}" ''
   report_reset_services "${database}" "${hosts}" "${directory}/opening.json"
+  forget_closed_nodes "${database}" "${hosts}"
+}
+
+forget_closed_nodes() {
+  local database="$1" complete_hosts="$2"
+  show_closed_nodes "${database}" ''
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --arg hosts "${hosts}" 'del(.update, .closed, .hosts[$hosts / "," | .[]])'
+  edit_removal_record "${database}" --arg hosts "${complete_hosts}" \
+    'del(.closed, (select(.update.kind == "opening") | .update), .hosts[$hosts / "," | .[]])'
 }
