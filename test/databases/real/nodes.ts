@@ -122,7 +122,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
       SELECT pg_replication_origin_create('${slot}'); INSERT INTO local_sync_status VALUES ('${isCopy ? 'f' : 'i'}', ${id})`,
     );
     if (!isCopy) return;
-    const dump = run('pg_dump', ['--exclude-schema', 'spock', connectTo(provider)]);
+    const dump = run('pg_dump', ['--no-blobs', '--exclude-schema', 'spock', connectTo(provider)]);
     sql(node, dump.replace(/^(SELECT pg_catalog.setval|REFRESH).*/gmu, ''));
     addToDefaultSet(node);
   }
@@ -141,8 +141,8 @@ export async function startNodes(...nodes: readonly Instance[]) {
       (each) => sql(each, 'SELECT pg_is_in_recovery()') === 'f',
     );
     if (!hasSpock) {
-      // The others take the rows, but not the sequences.
-      for (const node of primaries) sql(node, statements) + addToDefaultSet(node);
+      for (const node of primaries) sql(node, statements);
+      if (statements.includes('CREATE TABLE')) primaries.forEach(addToDefaultSet);
       return;
     }
     sql(origin, statements);
