@@ -71,7 +71,7 @@ test.each<[string, Answers]>([
 });
 
 test.each<[string, string, 'primary' | 'replica', Answers | null]>([
-  ['BROKEN', 'from n2 to n1 is missing: update', 'primary', { spock: { subscriptions: null } }],
+  ['BROKEN', 'from n2 to n1 is missing: update', 'primary', { spock: { subscriptions: {} } }],
   ['BROKEN', 'because Spock is not installed', 'primary', { state: { has_spock: false } }],
   ['BROKEN', 'n1 has 0 primaries', 'primary', { state: { is_primary: false } }],
   ['BROKEN', 'n1 has 2 primaries', 'replica', { state: { is_primary: true } }],

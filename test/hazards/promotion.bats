@@ -166,6 +166,18 @@ finish_recovery() {
   finish_recovery
 }
 
+@test "a fenced primary whose unsent commits all came from other nodes is set aside without an alarm" {
+  with_replica "${three}" host-2 host-1
+  in_world commit_row unsent
+  set_state replicated-commits yes
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-2 'Log in to host-3'
+  assert_output --partial 'had applied some last changes of other nodes'
+  refute_output --partial 'may have had commits'
+  assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2'
+}
+
 @test "an empty mount point does not pass for an instance without commits" {
   local directory
   with_replica "${three}" host-2 host-1

@@ -9,8 +9,8 @@ include "expectations";
 def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
 def locally: "SET spock.enable_ddl_replication = off; \(.)";
 
-# Spock chooses either default set for a partitioned table, depending on how it was created. Only the partitions' sets
-# decide what is replicated, but a table is copied only if its parent is in some set.
+# Spock chooses either default set for a partitioned table, depending on how it was created. What is replicated
+# depends only on the sets of its partitions, but they are copied only if the parent is in some set.
 def membership($table): . as $profile | .tables[$table] | values
   | if $profile.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
 
@@ -47,7 +47,8 @@ def missing_tables: nodes as $node | (nodes | select(. != $node)) as $other
     repair: "\($node) is missing rows of \($table), because it had no such table"};
 
 def set_gaps: rebuilt_nodes as $node | .profiles[$node].sets as $now
-  | (([.profiles[models($node)].sets] | reverse | add) + .baseline[$node].sets // {} | to_entries[]) as {key: $set, value: $actions}
+  | ([{}, .profiles[models($node)].sets, .baseline[$node].sets] | add | to_entries[])
+    as {key: $set, value: $actions}
   | select($now[$set] != $actions)
   | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
     sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
@@ -69,9 +70,10 @@ def subscription_gaps: nodes as $node | (.profiles[$node].subscriptions | to_ent
     sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
     repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
 
-# Without a baseline, the range of a lost node is lost with it. The statement then gives it one far above all others.
+# Without a baseline, the range of a lost node is unknown. The statement gives it one far above all others.
 def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
-  | [expected_sequence($node; $name)][0] as $before | [.profiles[].sequences[$name] | select(.is_called).next] as $used
+  | [expected_sequence($node; $name)][0] as $before
+  | [.profiles[].sequences[$name] | select(.is_called).next] as $used
   | {$node, kind: "sequence"}
   + if $before then
       select(($now | is_behind($before)) or (($now.is_called | not) and $now.definition != $before.definition))
@@ -79,7 +81,8 @@ def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_ent
         sql: ("ALTER SEQUENCE \($name) \($before.definition) RESTART; "
           + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);" | locally)}
     else
-      select(($now.is_called | not) and ($now.has_rows or $used != []) and .profiles[$node].tables[$now.table // ""] != [])
+      select(($now.is_called | not) and ($now.has_rows or $used != []))
+      | select(.profiles[$node].tables[$now.table // ""] != [])
       | ([nodes] | index([$node]) + 1) as $rank
       | ([($now | select(.table) | "(SELECT max(\(.column)) FROM \(.table))"), $used[], "0"] | join(", ")) as $highest
       | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This starts a new one",

@@ -9,7 +9,8 @@ input as $instances | input as $keys
 | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
   timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
   position: ($keys["\($scope)/status"].optime? // null),
-  is_paused: ($config.pause == true), is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
+  is_paused: ($config.pause == true),
+  is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
   synchronous: (if $config.synchronous_mode | IN(null, false, "off") then null
     else $keys["\($scope)/sync"] | "\(.leader // ""),\(.sync_standby // "")" / "," end),
   instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}

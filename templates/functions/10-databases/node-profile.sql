@@ -9,7 +9,9 @@
 DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
 BEGIN
   -- pg_sequences does not show where a sequence will begin that has not been used yet.
-  FOR sequence IN SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery() LOOP
+  FOR sequence IN
+    SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery()
+  LOOP
     EXECUTE format('SELECT to_jsonb(s) FROM (SELECT tableoid AS id, * FROM %s) s', sequence) INTO state;
     states := states || state;
   END LOOP;
@@ -32,9 +34,11 @@ WITH relations AS (
   sequences AS (
     SELECT DISTINCT ON (s.oid) s.name, expression, jsonb_build_object(
       'definition', format('INCREMENT %s MINVALUE %s MAXVALUE %s START %s', seqincrement, seqmin, seqmax, seqstart),
-      'increment', seqincrement::text, 'next', (last_value + seqincrement * is_called::int)::text, 'is_called', is_called,
-      'table', t.name, 'column', quote_ident(attname), 'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p') AS entry
-    FROM jsonb_to_recordset(current_setting('plan.sequences')::jsonb) AS (id oid, last_value numeric, is_called boolean)
+      'increment', seqincrement::text, 'next', (last_value + seqincrement * is_called::int)::text,
+      'is_called', is_called, 'table', t.name, 'column', quote_ident(attname),
+      'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p') AS entry
+    FROM jsonb_to_recordset(current_setting('plan.sequences')::jsonb)
+      AS (id oid, last_value numeric, is_called boolean)
     JOIN pg_sequence ON seqrelid = id
     JOIN relations s ON s.oid = id
     LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition

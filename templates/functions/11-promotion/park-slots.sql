@@ -5,7 +5,8 @@ DO $$ DECLARE slot record;
 BEGIN
   FOR slot IN
     SELECT s.*, 'plan_recovery_' || peer.node_name AS parked
-    FROM spock.subscription JOIN spock.node own ON own.node_id = sub_target JOIN spock.node peer ON peer.node_id = sub_origin
+    FROM spock.subscription JOIN spock.node own ON own.node_id = sub_target
+    JOIN spock.node peer ON peer.node_id = sub_origin
     JOIN pg_replication_slots s ON slot_name = spock.spock_gen_slot_name(current_database(), own.node_name,
       format('sub_%s_%s', own.node_name, peer.node_name)::name)
   LOOP

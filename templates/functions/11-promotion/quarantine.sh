@@ -85,7 +85,7 @@ for good, create the empty directory. Then run bash recover.sh again"
     fi
     verdict=$(probe_own_commits "${instance}" "${directory}")
     # Rarely: an instance has commits that its new primary lacks
-    if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}"; fi
+    if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}" "${verdict}"; fi
     # Change: etcdctl user grant-role instance-<instance> ...
     run etcdctl_timed user grant-role "instance-${id}" "instance-${id}"
     # Change: etcdctl del plan-recovery/quarantine/<instance>
@@ -94,7 +94,8 @@ for good, create the empty directory. Then run bash recover.sh again"
   done
 }
 
-# Prints none if the primary has every commit of a stopped instance, or else possible.
+# Prints none if the primary has every commit of a stopped instance, replicated if it lacks only some that came from other
+# Spock nodes, or else possible.
 probe_own_commits() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
@@ -128,7 +129,25 @@ probe_wal_tail() {
     read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${promoted_at}" \
       --rmgr Transaction || status=$?
   fi >/dev/null 2>&1
-  if ((status == 1)); then echo none; else echo possible; fi
+  if ((status == 1)); then
+    echo none
+  elif ((status == 0)) && has_only_replicated_commits "${instance}" "${directory}" "${timeline}" "${promoted_at}"; then
+    echo replicated
+  else
+    echo possible
+  fi
+}
+
+# A commit that was applied from elsewhere names its origin. In a database of one node, that cannot have been Spock.
+has_only_replicated_commits() {
+  local instance="$1" directory="$2" timeline="$3" start="$4"
+  local database records status=0
+  database=$(jq -r .database <<<"${instance}")
+  get_database "${database}" | jq -e '.spec.nodes[1]' >/dev/null || return
+  records=$(read_wal "${instance}" "${directory}" --timeline "${timeline}" --start "${start}" --rmgr Transaction \
+    2>/dev/null) || status=$?
+  ((status == 1)) && [[ -n "${records}" ]] \
+    && awk '/desc: (COMMIT|PREPARE)/ && !/; origin: node / { exit 1 }' <<<"${records}"
 }
 
 format_lsn() {
@@ -137,11 +156,16 @@ format_lsn() {
 }
 
 set_aside_instance() {
-  local database="$1" instance="$2" directory="$3"
-  local target note
+  local database="$1" instance="$2" directory="$3" verdict="$4"
+  local target place
   target="${directory}/pgdata.set-aside-$(date +%s)"
-  note="${instance} may have had commits that its primary lacks: its data is in ${target} on ${HOST}"
-  note_missing_rows "${database}" "${instance}" "${note}"
+  place="its data is in ${target} on ${HOST}"
+  if [[ "${verdict}" == 'replicated' ]]; then
+    # check_provider finds out whether the primary has received them again.
+    info "${instance} had applied some last changes of other nodes before its primary did: ${place}"
+  else
+    note_missing_rows "${database}" "${instance}" "${instance} may have had commits that its primary lacks: ${place}"
+  fi
   # Change: mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>
   run mv -T -- "${directory}/pgdata" "${target}"
   run sync -- "${directory}"

@@ -4,4 +4,5 @@ input as $earlier | input as $peers | input as $progress
 | ($earlier | select(.is_promoted).peers) // {} | . as $unchecked
 | {peers: ($peers | with_entries(.key as $peer | .value += ($progress[$peer] | {received_until})
     | .value |= (. as $now | [$unchecked[$peer] // empty, $now] | min_by(.position) | .has_slot = $now.has_slot)))}
-| .read_only = (($earlier.read_only // []) + if all(.peers[]; .has_slot) then [] else [$instance] end | unique)
+| .read_only = (($earlier.read_only // []) + [select(any(.peers[]; .has_slot | not)) | $instance]
+  | unique)

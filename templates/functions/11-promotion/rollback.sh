@@ -16,7 +16,8 @@ select_outdated_instances() {
       current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null 3>&2) || current=''
     fi
     hold=$(get_hold_name)
-    OUTDATED=$(jq_list_outdated_instances -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" <<<"${current}")
+    OUTDATED=$(jq_list_outdated_instances -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" \
+      <<<"${current}")
   fi
 }
 

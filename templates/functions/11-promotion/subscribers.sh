@@ -2,12 +2,20 @@
 
 # Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
 finish_promotions() {
-  local scopes scope
+  local scopes scope pairs peer own theirs name
+  local -a RESUMED=()
   scopes=$(list_promotions)
   for scope in ${scopes}; do open_promoted_node "${scope}"; done
-  for scope in ${scopes}; do visit_peers "${scope}" resume_subscriber; done
+  pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
+  if [[ -z "${pairs}" ]]; then return 0; fi
+  while read -r scope peer own theirs name; do
+    resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+  done <<<"${pairs}"
   # Only now can a promoted node receive anything from a peer that was promoted too.
-  for scope in ${scopes}; do visit_peers "${scope}" check_provider; done
+  while read -r scope peer own theirs name; do
+    if ! is_one_of "${scope}:${peer}" "${RESUMED[@]}"; then continue; fi
+    check_provider "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+  done <<<"${pairs}"
 }
 
 # Prints the nodes that have been given a primary, and have peers left to check.
@@ -28,11 +36,10 @@ list_due_promotions() {
   { echo "${records}" && get_instances && get_keys_below /patroni/; } | jq_list_due_promotions -nr --arg hold "${hold}"
 }
 
-# Calls a function for each peer of a promoted node that answers or has been removed. It gets the node, the peer, the name
-# of the database in Postgres, and both primaries. That of a removed peer is empty.
-visit_peers() {
-  local scope="$1" visit="$2"
-  local database="${scope%%:*}" database_file="${SCRATCH}/promoted.json" record peers peer name own theirs
+# Prints a line for each peer of a promoted node that answers or has been removed: see jq_list_peers.
+list_peers() {
+  local scope="$1"
+  local database="${scope%%:*}" database_file="${SCRATCH}/promoted.json" record
   record=$(get_promotion "${scope}")
   if ! jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
   if ! get_database "${database}" >"${database_file}"; then
@@ -40,12 +47,7 @@ visit_peers() {
     return 0
   fi
   poll_until "${DEADLINE_FRESH}" "the nodes of ${database} on ${HOST}" ready probe_local_nodes "${scope}" || true
-  peers=$(jq_list_peers -nr --arg node "${scope#*:}" - "${database_file}" "${SCRATCH}/promoted-profiles.json" <<<"${record}")
-  if [[ -z "${peers}" ]]; then return 0; fi
-  name=$(jq -r .spec.database_name "${database_file}")
-  while read -r peer own theirs; do
-    "${visit}" "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
-  done <<<"${peers}"
+  jq_list_peers -nr --arg node "${scope#*:}" - "${database_file}" "${SCRATCH}/profiles-${scope}" <<<"${record}"
 }
 
 # Prints ready once the promoted node answers, and so does every node that has an instance here and is not held.
@@ -53,15 +55,15 @@ probe_local_nodes() {
   local scope="$1"
   local holds
   holds=$(list_recorded_holds)
-  get_profiles "${scope%%:*}" "${SCRATCH}/promoted.json" >"${SCRATCH}/promoted-profiles.json" || return
+  get_profiles "${scope%%:*}" "${SCRATCH}/promoted.json" >"${SCRATCH}/profiles-${scope}" || return
   jq_list_silent_nodes -nr --arg node "${scope#*:}" --arg host "${HOST}" --rawfile holds <(echo "${holds}") \
-    "${SCRATCH}"/promoted{,-profiles}.json
+    "${SCRATCH}/promoted.json" "${SCRATCH}/profiles-${scope}"
 }
 
 resume_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
   local database="${scope%%:*}" node="${scope#*:}" sql progress slot=''
-  if [[ -n "${theirs}" ]]; then
+  if [[ "${theirs}" != 'removed' ]]; then
     sql=$(sql_progress)
     progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}")
     if [[ "${progress}" == 'null' ]]; then return 0; fi
@@ -69,12 +71,13 @@ resume_subscriber() {
   fi
   # A peer that has its slot has been checked, or has been added again.
   if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" 'IN($slot; .[$node].slots[])' \
-    "${SCRATCH}/promoted-profiles.json" >/dev/null; then
+    "${SCRATCH}/profiles-${scope}" >/dev/null; then
     check_subscriber "$@" "${progress}"
   fi
   sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a subscriber its slot back)
   run query_instance "${database}" "${own}" "${name}" "${sql}"
+  RESUMED+=("${scope}:${peer}")
 }
 
 check_subscriber() {
@@ -100,17 +103,14 @@ check_provider() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
   local database="${scope%%:*}" record received_until sql resumed_at
   record=$(get_promotion "${scope}")
-  if jq -e --arg node "${scope#*:}" --arg slot "plan_recovery_${peer}" 'IN($slot; .[$node].slots[])' \
-    "${SCRATCH}/promoted-profiles.json" >/dev/null; then
-    return 0 # still parked
-  fi
-  if [[ -n "${theirs}" ]]; then
+  if [[ "${theirs}" != 'removed' ]]; then
     catch_up "${database}" "${name}" "${peer}" "${theirs}" "${own}" || return 0
     received_until=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
     sql=$(sql_first_applied provider="${peer}" after="${received_until}")
     resumed_at=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
     if [[ "${resumed_at}" == 'null' ]]; then return 0; fi
-    note_undelivered_rows "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" "${received_until}" "${resumed_at//\"/}"
+    note_undelivered_rows "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" \
+      "${received_until}" "${resumed_at//\"/}"
   fi
   record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
   save_promotion "${scope}" "${record}"

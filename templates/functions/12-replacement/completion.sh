@@ -20,7 +20,8 @@ complete_node() {
 probe_comparison() {
   local database="$1" node="$2"
   local comparison_file="${SCRATCH}/comparison-${node}.json"
-  get_profiles "${database}" "${SCRATCH}/completion.json" | load_comparison "${database}" "${node}" >"${comparison_file}" \
+  get_profiles "${database}" "${SCRATCH}/completion.json" \
+    | load_comparison "${database}" "${node}" >"${comparison_file}" \
     && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${comparison_file}" || echo unknown
 }
 
@@ -76,7 +77,8 @@ warn_failed_statement() {
 copy_own_sets() {
   local database="$1" node="$2"
   local order source providers provider sql
-  order=$(jq_find_gaps -c "${SCRATCH}/comparison-${node}.json" | jq_plan_table_copy -nc "${SCRATCH}/comparison-${node}.json" -)
+  order=$(jq_find_gaps -c "${SCRATCH}/comparison-${node}.json" \
+    | jq_plan_table_copy -nc "${SCRATCH}/comparison-${node}.json" -)
   if [[ -n "${order}" ]]; then
     source=$(jq -r .source <<<"${order}")
     providers=$(jq -r '.others[]' <<<"${order}")

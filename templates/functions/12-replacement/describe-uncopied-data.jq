@@ -5,7 +5,7 @@ def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" el
 .rebuilt as $node | .baseline[$node] as $before | .profiles as $profiles | $profiles[$node] | select(.source)
 | (.tables | map_values(select(. == [])) | keys | select(. != [])
     | "note the rows of \(list) were only on the lost \($node), because no other node replicates them"),
-  (.source as $source | select((.has_large_objects | not) and ([$before, $profiles[$source]] | map(.has_large_objects | values))[0])
+  (select((.has_large_objects | not) and first($before, $profiles[.source] | .has_large_objects | values))
     | "repair \($node) has no large objects, which Spock does not copy: take them from a backup with pg_dump --large-objects"),
   (if $discarded == null then "repair could not tell whether \($node) has discarded changes: see spock.exception_log"
     else $discarded | select(. != [])

@@ -11,7 +11,8 @@ BEGIN
   EXECUTE format('ALTER SEQUENCE %s %s RESTART %s', s.name, s.definition, s.next);
   IF s."table" IS NULL THEN RETURN; END IF;
 
-  SELECT min(step) INTO boundary FROM (SELECT (other - s.next) / s.increment AS step FROM unnest(s.others) AS other) steps
+  SELECT min(step) INTO boundary
+  FROM (SELECT (other - s.next) / s.increment AS step FROM unnest(s.others) AS other) steps
   WHERE step > 0 AND step = trunc(step);
   EXECUTE format('WITH steps AS (
       SELECT (%1$s - $1) / $2 AS step FROM %2$s, pg_sequence

@@ -14,8 +14,7 @@ const insert = (from: number, to: number) => `INSERT INTO t SELECT generate_seri
 async function startWithLaggingReplica(slots: 'with slots' | 'without slots') {
   const nodes = await startNodes('n1', 'n2');
   const { replicate, start, stop, call, sql, cluster, postgresDirectory } = nodes;
-  await replicate('n1', 'CREATE TABLE t (id int PRIMARY KEY)');
-  await replicate('n2', insert(0, 0));
+  await replicate('n2', 'CREATE TABLE t (id int PRIMARY KEY)');
   stop('n1');
   const shell = $({ cwd: postgresDirectory });
   await shell`cp -a n1 n1b && touch n1b/standby.signal`;
@@ -58,12 +57,10 @@ test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slo
 test('a replica that has everything but its slots is promoted without an alarm', async () => {
   const { sql, promote, finish, verify, cluster, waitUntil } =
     await startWithLaggingReplica('without slots');
-  // The stand-in's rows have no origin, so they would count as n2's own.
-  if (!hasSpock) for (const node of ['n1', 'n2'] as const) sql(node, 'DELETE FROM t');
   await promote();
   expectExit(await finish(), 0);
   sql('n1b', insert(1, 10));
-  if (hasSpock) await waitUntil('n2', 'SELECT count(*) FROM t', '11');
+  if (hasSpock) await waitUntil('n2', 'SELECT count(*) FROM t', '10');
   expectExit(await verify(), 0, /db1 +ok/u);
   expect([...cluster.etcd.keys()].join()).not.toContain('plan-recovery/promotions');
 }, 240_000);
@@ -81,7 +78,7 @@ test('rows that only the old primary had received from a provider are noted', as
     );
   await promote();
   expectExit(await finish(), 0, 'n1 lacks rows that n2 wrote shortly before a promotion');
-  expect(sql('n1b', 'SELECT count(*) FROM t')).toBe('1');
+  expect(sql('n1b', 'SELECT count(*) FROM t')).toBe('0');
   expectExit(await verify(), 0, /db1 +REPAIR/u);
 }, 240_000);
 

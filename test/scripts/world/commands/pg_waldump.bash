@@ -1,10 +1,11 @@
 # shellcheck shell=bash
-# pg_waldump, which succeeds if it finds a record. Every commit takes 100 bytes. docker run runs it too.
+# pg_waldump, which succeeds if it finds a record, and without a limit fails at the end of the WAL. Every commit takes
+# 100 bytes. With the state replicated-commits, they have all come from another node. docker run runs it too.
 
 is_mutation() { false; }
 
 respond() {
-  local pattern='--path (.*)/pg_wal --timeline ([0-9]+) --limit 1 --start 0/([0-9A-F]+)'
+  local pattern='--path (.*)/pg_wal --timeline ([0-9]+) (--limit 1 )?--start 0/([0-9A-F]+)' origin=''
   [[ "$*" =~ ${pattern} ]] || unsupported "$*"
   PGDATA="${BASH_REMATCH[1]}"
   if [[ "${COMMAND}" == docker ]]; then
@@ -13,5 +14,8 @@ respond() {
   fi
   load model/postgres
   read_pgdata
-  ((TIMELINE == BASH_REMATCH[2] && POSITION > 16#${BASH_REMATCH[3]}))
+  ((TIMELINE == BASH_REMATCH[2] && POSITION > 16#${BASH_REMATCH[4]})) || return
+  if is replicated-commits yes; then origin='; origin: node 9057, lsn 0/130E09F0'; fi
+  echo "rmgr: Transaction desc: COMMIT 2026-11-03 02:00:00 UTC${origin}"
+  [[ "$*" == *--limit* ]]
 }

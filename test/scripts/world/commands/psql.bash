@@ -29,6 +29,10 @@ respond() {
     *jsonb_each_text*) compare_commits "${sql}" ;;
     *has_large_objects*) print_profile ;;
     *spock.exception_log*) echo '[]' ;;
+    *spock_gen_slot_name*) print_peers ;;
+    *plan_recovery_*) ;; # creates or renames a slot
+    *plan.found*) echo false ;;
+    *'min(c.timestamp)'*) echo '"0"' ;;
     *spock.sync_event*) printf '%s\n' "${LSN}" ;;
     *spock.progress*) print_progress ;;
     *pg_switch_wal*) printf '"000000010000000000000003"\n' ;;
@@ -78,23 +82,35 @@ compare_commits() {
   echo true
 }
 
-# Node nN is on host-N.
+# Node nN is on host-N, unless it has replicas.
 print_profile() {
-  local slots='"slot"' number subscriptions=''
+  local node="n${TARGET##*-}" slots='"slot"' number subscriptions=''
   if [[ -n "${INSTANCE}" ]] && ! is primary "${INSTANCE}"; then return; fi
+  if [[ "${INSTANCE}" =~ -(n[0-9]+)- ]]; then node="${BASH_REMATCH[1]}"; fi
   if is "host/${TARGET}/no-slots" yes; then slots=''; fi
   for ((number = 1; number <= ${#HOSTS[@]}; number++)); do
     subscriptions+=",\"n${number}\":{\"name\":\"sub\",\"slot\":\"slot\",\"sets\":[],\"is_enabled\":true}"
   done
-  printf '{"node":"n%s","system":"%s","sets":{},"tables":{},"subscriptions":{%s},"slots":[%s],' \
-    "${TARGET##*-}" "${TARGET}" "${subscriptions#,}" "${slots}"
+  printf '{"node":"%s","system":"%s","sets":{},"tables":{},"subscriptions":{%s},"slots":[%s],' \
+    "${node}" "${node}" "${subscriptions#,}" "${slots}"
   printf '"syncing":[],"sequences":{},"views":[],"extensions":[]}\n'
+}
+
+# No subscriber is ever ahead of a promotion here.
+print_peers() {
+  local number peers=''
+  for ((number = 1; number <= ${#HOSTS[@]}; number++)); do
+    if [[ "${INSTANCE}" == *"-n${number}-"* ]]; then continue; fi
+    peers+=",\"n${number}\":{\"has_slot\":true,\"position\":${LSN},\"sent_until\":\"0\"}"
+  done
+  printf '{%s}\n' "${peers#,}"
 }
 
 print_progress() {
   local number nodes=''
   for ((number = 1; number <= ${#HOSTS[@]}; number++)); do
-    nodes+=", \"n${number}\": {\"lsn\": ${LSN}, \"committed_at\": \"2026-11-03T02:00:00+00:00\"}"
+    nodes+=", \"n${number}\": {\"slot\": \"slot\", \"lsn\": ${LSN}, \"received_until\": \"0\","
+    nodes+=' "committed_at": "2026-11-03T02:00:00+00:00"}'
   done
   printf '{%s}\n' "${nodes#, }"
 }
