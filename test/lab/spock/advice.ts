@@ -9,7 +9,7 @@ import type { Command, Incident } from './incident.ts';
 type Step = { readonly host: string; readonly command: string };
 
 export type Habits = {
-  /** Promotes a held node as soon as that is offered, instead of waiting for its primary's host. */
+  /** Promotes a held node on the first host if that is offered, instead of waiting for its primary's host. */
   readonly isImpatient?: boolean;
   /** Is shown each output with a verdict on the databases, before the operator acts on it. */
   readonly onVerdict?: (output: string) => Promise<void>;
@@ -75,7 +75,8 @@ async function readAdvice(
   { isImpatient = false }: Habits,
 ): Promise<Step | null> {
   const promotion = /--promote [a-z][\w-]*/u.exec(output)?.[0];
-  if (isImpatient && promotion && !commands.some(({ command }) => command.includes(promotion))) {
+  const isAlone = commands.every(({ host }) => host === step.host);
+  if (isImpatient && isAlone && promotion !== undefined && !step.command.includes(promotion)) {
     return { ...step, command: `bash recover.sh ${promotion}` };
   }
   const [, host, command] = /Log in to (\S+) .* and run: (.*)\n$/u.exec(output) ?? [];
