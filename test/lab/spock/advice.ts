@@ -3,7 +3,7 @@
 import { getAddressOptions, handOverToken, hostOf, tokenFile } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
 import { returnHosts } from '../stage.ts';
-import { runScript } from './databases.ts';
+import { clientEnvironment, type Database, runInInstance } from './databases.ts';
 import type { Command, Incident } from './incident.ts';
 
 type Step = { readonly host: string; readonly command: string };
@@ -39,16 +39,15 @@ export async function followAdvice(
     transcript += ran.output;
     const isFinished = ran.output.includes('The recovery is finished');
     const table = findTable(ran.output);
-    const statements = table.flatMap((line) => [...line.matchAll(/run on (\S+): (.*;)$/gu)]);
+    const statements = findStatements(ran.output, incident.databases);
     if (table.length > 0 && (isFinished || ran.status === 75 || statements.length > 0)) {
       await habits.onVerdict?.(ran.output);
     }
-    for (const [, node = '', sql = ''] of statements)
-      await runStatement(incident, table, node, sql);
+    for (const statement of statements) await runStatement(incident, statement);
     if (isFinished && statements.length === 0) return transcript;
 
     const next = await readAdvice(incident, step, ran, habits);
-    repeats = next === null ? repeats + 1 : 0;
+    repeats = next === null && statements.length === 0 ? repeats + 1 : 0;
     const isWorthRepeating = ran.status === 75 || statements.length > 0;
     const isWaiting = ran.output.includes('run this script again to keep waiting');
     if (next === null && !isWaiting && (!isWorthRepeating || repeats > maxRepeats)) {
@@ -95,17 +94,34 @@ async function readAdvice(
   return option === undefined ? null : { ...step, command: `${step.command} ${option}` };
 }
 
-/** Runs a statement of the final table as a superuser, in the database in whose rows it stands. */
-async function runStatement(
-  { cluster, databases, record }: Incident,
-  table: readonly string[],
-  nodeName: string,
-  sql: string,
-): Promise<void> {
-  const above = table.slice(0, table.findIndex((line) => line.endsWith(`${nodeName}: ${sql}`)) + 1);
-  const id = above.findLast((line) => /^\S/u.test(line))?.split(' ')[0];
-  const node = databases.find((one) => one.id === id)?.nodes.find(({ name }) => name === nodeName);
-  if (node === undefined) throw new Error(`the table names no node ${nodeName} of ${id}`);
-  await record(`${id}/${nodeName}=# ${sql}`);
-  await runScript(cluster, node, sql);
+type Statement = { readonly database: Database; readonly node: string; readonly sql: string };
+
+/** Finds each `run on NODE: SQL;`. It is about the database that the output has named last. */
+function findStatements(output: string, databases: readonly Database[]): readonly Statement[] {
+  return [...output.matchAll(/run on (\S+): (.*?;)(?=; |$)/gmu)].flatMap(
+    ({ index, 1: node = '', 2: sql = '' }) => {
+      const words = output.slice(0, index).split(/\s+/u);
+      const id = words.findLast((word) => databases.some((one) => one.id === word));
+      const database = databases.find((one) => one.id === id);
+      return database === undefined ? [] : [{ database, node, sql }];
+    },
+  );
+}
+
+/** Runs it inside the primary's container, as the manual says, because a closed node admits nobody from outside. */
+async function runStatement({ cluster, record }: Incident, statement: Statement): Promise<void> {
+  const { database, node, sql } = statement;
+  const psql = ['psql', '-XAt', '-U', 'pgedge', clientEnvironment.PGDATABASE, '--command'];
+  for (const host of database.nodes.find(({ name }) => name === node)?.host_ids ?? []) {
+    const instance = { databaseId: database.id, node, host };
+    const isReplica = await runInInstance(cluster, instance, [
+      ...psql,
+      'SELECT pg_is_in_recovery()',
+    ]).catch(() => null);
+    if (isReplica !== 'f\n') continue;
+    await record(`${database.id}/${node}=# ${sql}`);
+    await runInInstance(cluster, instance, [...psql, sql]);
+    return;
+  }
+  throw new Error(`${database.id} has no primary of ${node} to run this on: ${sql}`);
 }

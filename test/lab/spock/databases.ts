@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ask, type Cluster, hostOf, mustAnswer } from '../cluster.ts';
-import { outside, type Ran, sharedFolder, until } from '../machines.ts';
+import { outside, type Ran, run, sharedFolder, until } from '../machines.ts';
 
 export type DatabaseNode = {
   readonly name: string;
@@ -136,6 +136,18 @@ export async function runScript(
   const { status, stdout, stderr } = await attemptScript(cluster, node, script);
   if (status !== 0) throw new Error(`SQL failed on ${node.name}: ${stderr}`);
   return stdout;
+}
+
+/** Runs a command in an instance's container, and returns its output. */
+export async function runInInstance(
+  cluster: Cluster,
+  { databaseId, node, host }: Readonly<Record<'databaseId' | 'node' | 'host', string>>,
+  argv: readonly string[],
+): Promise<string> {
+  const { machine } = hostOf(cluster, host);
+  const filter = `name=postgres-${databaseId}-${node}-`;
+  const container = await run(machine, ['docker', 'ps', '--quiet', '--filter', filter]);
+  return (await run(machine, ['docker', 'exec', container.stdout.trim(), ...argv])).stdout;
 }
 
 /** The number of rows in `writes`, by host. */

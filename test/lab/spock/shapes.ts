@@ -4,7 +4,7 @@ import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, hostOf } from '../cluster.ts';
-import { copyIn, rootOf, run, until } from '../machines.ts';
+import { copyIn, rootOf, until } from '../machines.ts';
 import { lose, replaceHost } from '../stage.ts';
 import { pullPostgres } from './cluster.ts';
 import {
@@ -13,6 +13,7 @@ import {
   type DatabaseNode,
   query,
   queryInstance,
+  runInInstance,
   runScript,
   runTask,
   withBackups,
@@ -61,6 +62,12 @@ const secondsToLogIn = 45;
 const othersOf = ({ hosts }: Cluster, survivor: string): readonly string[] =>
   hosts.map(({ id }) => id).filter((id) => id !== survivor);
 
+const instanceOf = ({ name }: DatabaseNode, host: string) => ({
+  databaseId: database.id,
+  node: name,
+  host,
+});
+
 async function cutPower({ stage, cluster }: Incident, survivor: string): Promise<Loss> {
   const lost = othersOf(cluster, survivor);
   await lose(stage, cluster, lost);
@@ -84,7 +91,8 @@ async function loseWithLaggingReplica(incident: Incident, survivor: string): Pro
     survivor,
     'SELECT pid FROM pg_stat_wal_receiver',
   );
-  const signal = (name: string) => runInInstance(cluster, node, survivor, `kill -${name} ${pid}`);
+  const signal = (name: string) =>
+    runInInstance(cluster, instanceOf(node, survivor), ['sh', '-c', `kill -${name} ${pid}`]);
   await signal('STOP');
   // Until the primary gives up on it, WAL still arrives in the socket's buffer.
   await until(`${node.name} to drop its replica`, 60, async () => {
@@ -110,7 +118,7 @@ async function loseWithYoungReplica(incident: Incident, survivor: string): Promi
     "SELECT pg_postmaster_start_time() FROM pg_stat_wal_receiver WHERE status = 'streaming'";
   const [before] = await queryInstance(cluster, node, survivor, sql);
   const request = `curl --fail --silent --show-error --data '{"force": true}' localhost:8888/reinitialize`;
-  await runInInstance(cluster, node, survivor, request);
+  await runInInstance(cluster, instanceOf(node, survivor), ['sh', '-c', request]);
   await until(`the new replica of ${node.name}`, 300, async () => {
     const started = (await attemptScript(cluster, node, sql, { hostId: survivor })).stdout.trim();
     return (started !== '' && started !== before) || sleep(1000, null);
@@ -172,16 +180,4 @@ async function findReplicaOn(cluster: Cluster, hostId: string): Promise<Database
   const replica = (await listReplicas(cluster)).find(({ host }) => host === hostId);
   if (replica === undefined) throw new Error(`${hostId} has no replica`);
   return replica.node;
-}
-
-async function runInInstance(
-  cluster: Cluster,
-  node: DatabaseNode,
-  hostId: string,
-  command: string,
-): Promise<void> {
-  const { machine } = hostOf(cluster, hostId);
-  const filter = `name=${database.id}-${node.name}-`;
-  const { stdout } = await run(machine, ['docker', 'ps', '--quiet', '--filter', filter]);
-  await run(machine, ['docker', 'exec', stdout.trim(), 'sh', '-c', command]);
 }

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { handOverToken, hostOf } from '../cluster.ts';
 import { copyIn, rootOf, run } from '../machines.ts';
 import { lose, replaceHost, returnHosts, twoOfThree } from '../stage.ts';
+import { followAdvice } from './advice.ts';
 import { pullPostgres } from './cluster.ts';
 import { type Database, query, runTask } from './databases.ts';
 import type { Incident } from './incident.ts';
@@ -137,7 +138,7 @@ async function replicaLacksItsSlot(incident: Incident): Promise<void> {
   const [slot] = await query(cluster, subscriber, 'SELECT sub_slot_name FROM spock.subscription');
   await loseQuorum(incident, twoOfThree);
   await type('host-1', restore);
-  // Whether a young replica has a copy of the slot is a matter of timing, so make sure that it has none.
+  // The scripts give a promoted replica its slots, so this stands for a failover that they had no part in.
   await query(
     cluster,
     provider,
@@ -147,15 +148,9 @@ async function replicaLacksItsSlot(incident: Incident): Promise<void> {
   await bringBack(incident, twoOfThree);
   const report = await type('host-1', recover, 75);
   assert.match(report, /db1 +BROKEN .* replication from n1 to n2 is down/u);
-  // The runbook's remedy.
-  await query(
-    cluster,
-    provider,
-    `SELECT pg_create_logical_replication_slot('${slot}', 'spock_output')`,
-  );
   assert.match(
-    await type('host-1', recover),
-    /db1 +REPAIR +2\/2 +1\/1 +2\/2 +n2 may be missing rows of n1/u,
+    await followAdvice(incident, 'host-1', ''),
+    /db1 +REPAIR +2\/2 +1\/1 +2\/2 .*n2 may be missing rows of n1/su,
   );
 }
 
@@ -211,11 +206,11 @@ export async function takeBackup(
   return (await run(machine, ['sed', '-n', 's/^file //p', status])).stdout.trim();
 }
 
-async function reAdd({ cluster, type, pauseWrites }: Incident, options: string): Promise<string> {
-  await pauseWrites();
-  const output = await type('host-1', `${recover} --writes-paused ${options}`);
+async function reAdd(incident: Incident, options: string): Promise<string> {
+  const output = await followAdvice(incident, 'host-1', options);
+  assert.doesNotMatch(output, /--writes-paused/u);
   assert.doesNotMatch(output, /could not/u);
-  for (const { machine, dataDirectory } of cluster.hosts) {
+  for (const { machine, dataDirectory } of incident.cluster.hosts) {
     const count = `grep -hc ':2379$' ${dataDirectory}/instances/*/configs/patroni.yaml | sort -u`;
     const { stdout } = await run(machine, ['sh', '-c', count]);
     assert.equal(stdout, '3\n', `every Patroni on ${machine.name} lists three etcd members`);
