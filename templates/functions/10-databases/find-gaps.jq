@@ -56,7 +56,7 @@ def set_gaps: rebuilt_nodes as $node | .profiles[$node].sets as $now
 # The Control Plane subscribes only to the default sets, both on a new node and to it.
 def should_subscribe($node; $provider; $set):
   if .baseline[$node].subscriptions[$provider] and .baseline[$provider].sets[$set] then
-    IN($set; .baseline[$node].subscriptions[$provider].sets[])
+    any(.baseline[$node].subscriptions[$provider].sets[]; . == $set)
   else
     [.profiles[originals].subscriptions[originals] | values] as $others
     | any(.profiles[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))

@@ -70,8 +70,8 @@ resume_subscriber() {
     slot=$(jq -r --arg node "${node}" '.[$node].slot // empty' <<<"${progress}")
   fi
   # A peer that has its slot has been checked, or has been added again.
-  if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" 'IN($slot; .[$node].slots[])' \
-    "${SCRATCH}/profiles-${scope}" >/dev/null; then
+  if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" \
+    'any(.[$node].slots[]; . == $slot)' "${SCRATCH}/profiles-${scope}" >/dev/null; then
     check_subscriber "$@" "${progress}"
   fi
   sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")

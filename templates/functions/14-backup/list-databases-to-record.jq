@@ -2,4 +2,4 @@
 ($servers / " ") as $servers
 | .[] | select(.state | IN("available", "degraded")) | select(IN(.id; $restoring / "," | .[]) | not)
 | .id as $id | [.instances[]?] | select(map(.node_name) | unique | length > 1)
-| select(IN($host; .[].host_id) or ($host == $servers[0] and (IN($servers[]; .[].host_id) | not))) | $id
+| select(any(.host_id == $host) or ($host == $servers[0] and all(.host_id | IN($servers[]) | not))) | $id
