@@ -40,7 +40,14 @@ export function loadTemplates() {
     monitoringLibrary: loadMonitoring(subjects.length + 1),
     alerts: read('alerts.yml.hbs'),
     /** The jq programs of triage.sh. */
-    evidence: ['facts', 'verdict', 'findings'].map((name) => read(`triage/${name}.jq`)).join('\n'),
+    evidence: [
+      'functions/06-quorum/quorum-rule',
+      'triage/facts',
+      'triage/verdict',
+      'triage/findings',
+    ]
+      .map((name) => read(`${name}.jq`))
+      .join('\n'),
     orchestratorEvidence: { swarm: read('triage/swarm.jq'), systemd: read('triage/systemd.jq') },
     report: read('triage/report.jq'),
     compare: read('triage/compare.jq'),

@@ -1,4 +1,4 @@
-# Applies the rule of phase 1 (get_quorum_rule) to the facts, and words its verdict.
+# Applies the rule of phase 1 (quorum-rule.jq) to the facts, and words its verdict.
 
 def servers_in(states): [.hosts[] | select(.etcd | IN(states)).id];
 def servers: [.hosts[] | select(.mode == "server").id];

@@ -10,8 +10,10 @@ setup() {
   bats_load_library bats-support
   bats_load_library bats-assert
   load watched
-  # shellcheck source=templates/functions/06-quorum/quorum.sh
-  source "${BATS_TEST_DIRNAME}/../../templates/functions/06-quorum/quorum.sh"
+  local quorum # that subject of phase 1, with its jq programs inlined
+  quorum=$(sed -n '/^# ==== 6\. Quorum /,/^# ==== 7\. /p' "${GENERATED}/three-servers-two-lost/01-prepare-on-host-1.sh")
+  # shellcheck source=/dev/null
+  source /dev/stdin <<<"${quorum}"
 }
 
 # assess STATE[=VOTERS]... prints the verdict on host-1, host-2 and so on. VOTERS are digits; u is an unstarted member.
@@ -74,7 +76,7 @@ END
 
 @test "triage.sh translates its facts into the rule's states" {
   local rule program
-  rule=$(get_quorum_rule)
+  rule=$(<"${BATS_TEST_DIRNAME}/../../templates/functions/06-quorum/quorum-rule.jq")
   program=$(<"${BATS_TEST_DIRNAME}/../../templates/triage/verdict.jq")
   # Each row has the verdict, the local data, and what each member shows; =DIGITS are the voters that it reports.
   run jq -Rr --arg host host-1 --argjson is_root true --argjson has_certificates true "${rule}${program}"'

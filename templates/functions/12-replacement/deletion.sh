@@ -95,10 +95,8 @@ forget_instance_resources() {
   local database="$1"
   local healthy stored
   healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
-  stored=$(get_stored_value "/resource_state/${database}" | jq -c --argjson healthy "${healthy}" '
-    .state.resources |= with_entries(
-      if .key | startswith("monitor.") then .value |= with_entries(select(IN(.value.attributes.host_id; $healthy[])))
-      else select(.key | test("[.](network|job|patroni_cluster)$")) end)')
+  stored=$(get_stored_value "/resource_state/${database}" \
+    | jq_keep_deletable_resources -c --argjson healthy "${healthy}")
   if [[ -z "${stored}" ]]; then return 0; fi
   # Irreversible: etcdctl put <key root>/resource_state/${database} (bypasses the API, to drop the lost instances)
   run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${stored}"

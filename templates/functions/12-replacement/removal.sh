@@ -187,10 +187,7 @@ require_removable_host() {
 # Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
 build_removal_request() {
   local hosts="$1"
-  jq -c --arg hosts "${hosts}" '
-    (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts / "," | select(.host_ids != []))
-    | [.spec.nodes[].name] as $nodes
-    | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))'
+  jq_remove_hosts -c --arg hosts "${hosts}"
 }
 
 # Adds an entry to record.json for each host that is leaving.
