@@ -42,20 +42,8 @@ export async function createSystemdCluster(
   }
   const hosts: Host[] = [];
   for (const number of options.client ? [1, 2, 3, 4] : [1, 2, 3]) {
-    const machine = await createMachine(network, `host-${number}`, number, false);
-    const address = options.ipv6 ? `fd00:99::${number}` : machine.address;
-    hosts.push({
-      id: machine.name,
-      mode: number === 4 ? 'client' : 'server',
-      addresses: [address],
-      dataDirectory: '/var/lib/pgedge-control-plane',
-      ports: { api: 3000, etcdClient: 2379, etcdPeer: 2380 },
-      service: unit,
-      machine: { ...machine, address },
-      // Required by the shared type, and unused here.
-      swarm: 'worker',
-      swarmAddress: '',
-    });
+    const mode = number === 4 ? 'client' : 'server';
+    hosts.push(await createHost(network, number, mode, options));
   }
   const controlPlane = { name: binary, generation: '0.9', image: '' } as const;
   const swarmSettings = {
@@ -66,18 +54,47 @@ export async function createSystemdCluster(
     provision: async () => {},
   };
   const cluster = { ...options, binary, network, hosts, controlPlane, ...swarmSettings };
-  await Promise.all(
-    hosts.map(async (host) => {
-      await installHost(cluster, host);
-      await installPostgres(host.machine, options.distribution);
-      await enableControlPlane(cluster, host);
-    }),
-  );
+  await Promise.all(hosts.map((host) => provisionHost(cluster, host)));
   const first = hostOf(cluster, 'host-1');
   await mustAnswer(cluster, first, 'GET', '/v1/cluster/init?cluster_id=lab', [200]);
   for (const host of hosts.slice(1)) await joinHost(cluster, first, host);
   await waitHealthy(cluster, first);
   return cluster;
+}
+
+/** Boots one more server, which has not joined the cluster. */
+export async function createSpareServer(cluster: SystemdCluster): Promise<Host> {
+  const host = await createHost(cluster.network, cluster.hosts.length + 1, 'server', cluster);
+  await provisionHost(cluster, host);
+  return host;
+}
+
+async function createHost(
+  network: Network,
+  number: number,
+  mode: Host['mode'],
+  { ipv6 }: ClusterOptions,
+): Promise<Host> {
+  const machine = await createMachine(network, `host-${number}`, number, false);
+  const address = ipv6 ? `fd00:99::${number}` : machine.address;
+  return {
+    id: machine.name,
+    mode,
+    addresses: [address],
+    dataDirectory: '/var/lib/pgedge-control-plane',
+    ports: { api: 3000, etcdClient: 2379, etcdPeer: 2380 },
+    service: unit,
+    machine: { ...machine, address },
+    // Required by the shared type, and unused here.
+    swarm: 'worker',
+    swarmAddress: '',
+  };
+}
+
+async function provisionHost(cluster: SystemdCluster, host: Host): Promise<void> {
+  await installHost(cluster, host);
+  await installPostgres(host.machine, cluster.distribution);
+  await enableControlPlane(cluster, host);
 }
 
 /** Boots a new machine in place of a lost one, with nothing but the Control Plane's package. */

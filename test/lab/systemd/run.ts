@@ -31,11 +31,11 @@ function selectScenarios(): readonly Scenario[] {
 
 async function installRequirements(): Promise<void> {
   await meetRequirements('debian');
-  const programs = ['systemd-nspawn', 'dbus-daemon', 'rpmbuild'];
+  const programs = ['systemd-nspawn', 'dbus-daemon', 'rpmbuild', 'sudo'];
   if (programs.every((name) => which.sync(name, { nothrow: true }) !== null)) return;
   const apt = $({ quiet: true, env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' } });
   await apt`apt-get update`;
-  await apt`apt-get install -y --no-install-recommends systemd-container dbus rpm tzdata`;
+  await apt`apt-get install -y --no-install-recommends systemd-container dbus rpm sudo tzdata`;
 }
 
 async function runScenario(scenario: Scenario, state: State, binary: string): Promise<void> {

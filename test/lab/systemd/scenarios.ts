@@ -30,6 +30,7 @@ import {
   runScript,
   verifyRecovery,
 } from './operator.ts';
+import { addServerAndUpgrade } from './second-day.ts';
 
 export type Scenario = ClusterOptions & {
   readonly name: string;
@@ -46,6 +47,7 @@ export const scenarios: readonly Scenario[] = [
   { name: 'total-loss', distribution: 'debian', ipv6: true, run: restoreFromBackup },
   { name: 'power-cuts', distribution: 'debian', run: cutPowerInEveryPhase },
   { name: 'new-user', distribution: 'debian', run: setUpAsNewUser },
+  { name: 'second-day', distribution: 'debian', run: addServerAndUpgrade },
   { name: 'undo', distribution: 'debian', run: rollBack },
   { name: 'database', distribution: 'rhel', run: recoverWithDatabase },
   { name: 'site-moved', distribution: 'debian', run: moveSiteWithDatabase },
