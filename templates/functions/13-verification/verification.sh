@@ -25,7 +25,8 @@ get_database_row() {
     quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
   fi
   gaps=$(get_gaps "${database}" <<<"${evidence}") || return
-  jq_assess_database -nc --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" \
+  jq_assess_database -nc --rawfile failed <(printf '%s' "${failed_before}") \
+    --arg stopped "${stopped}" --arg lost "${lost}" \
     --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${file}" - <<<"${evidence} ${gaps}"
 }
 
