@@ -67,7 +67,13 @@ test('a new node stays closed until it is verified, and its services wait for th
   Object.assign(database.spec.nodes[1] ?? {}, { pg_hba_conf: rules });
   const { cluster, reAdd, call, read } = await replaceHost2(database);
   cluster.postgres['db1-n1-689qacsi'] = { received: { n2: { lsn: 0 } } };
-  expectExit(await reAdd(), 75, 'node n2 of database db1 stays closed', '--skip-verification db1');
+  expectExit(
+    await reAdd(),
+    75,
+    /WARNING: database db1: replication from n2 to n1 is down/u,
+    'node n2 of database db1 stays closed',
+    '--skip-verification db1',
+  );
   expect(cluster.bodies[0]?.spec).toMatchObject({
     nodes: [{}, {}, { name: 'n2', pg_hba_conf: [closingRule, ...rules] }],
     services: [],
