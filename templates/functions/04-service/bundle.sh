@@ -11,7 +11,7 @@ start_in_bundle() {
   fi
   use_bundled_tools
   require_commands jq curl ip
-  HOST="${OPTIONS['--host']:-}"
+  HOST="${OPTIONS[--host]:-}"
   load_new_addresses "${DATA_DIR_OF[@]}"
   if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
   find_host

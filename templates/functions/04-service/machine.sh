@@ -48,7 +48,7 @@ find_host() {
   local matches translation
   matches=$(get_hosts_by_machine_id)
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
-  HOST="${OPTIONS['--host']:-${matches}}"
+  HOST="${OPTIONS[--host]:-${matches}}"
   if [[ -z "${matches}" ]]; then
     translation=$(describe_declaring_translation ADDRESS)
     die 78 'this machine has the address of no host in this bundle' \
