@@ -310,6 +310,9 @@ promote_replica() {
 
 @test "after a rollback, the old primary is not promoted over the one that took over" {
   promote_replica "${three}"
+  mv -- "$(run_dir host-1)/nodes" "${BATS_TEST_TMPDIR}/"
+  refused_with 78 'might promote an outdated instance' "${undo}" --drop-writes-since-restore
+  mv -- "${BATS_TEST_TMPDIR}/nodes" "$(run_dir host-1)/"
   applied "${undo}" --drop-writes-since-restore
   assert_output --partial 'the original etcd data could promote app-n1-host2'
   switch_on host-2

@@ -11,7 +11,7 @@ select_outdated_instances() {
     OUTDATED=$(<"${RUN_DIR}/outdated")
     return
   fi
-  if has_marker started; then
+  if has_started; then
     if is_listening "${RECOVERY_ETCD}" && load_credentials "${DATA_DIR}"; then
       current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null 3>&2) || current=''
     fi
