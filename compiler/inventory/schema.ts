@@ -422,7 +422,7 @@ export const recoveryObject = strict({
     .default('rolling')
     .meta({
       description:
-        'How the verify script restarts the Control Plane on Swarm: the servers that were held and then the recovery host, all hosts at once, or only the servers that were held.',
+        'How the verify script restarts the Control Plane on Swarm: the servers that were gated and then the recovery host, all hosts at once, or only the servers that were gated.',
       examples: ['rolling'],
     }),
   owner: z

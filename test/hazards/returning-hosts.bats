@@ -32,7 +32,7 @@ load ../scripts/case
   assert_equal "$(members_now | wc -l)" 3
 }
 
-@test "a host that is powered on after phase 4 is held until its script has run" {
+@test "a host that is powered on after phase 4 is gated until its script has run" {
   world_before "${reattach}"
   assert_equal "$(<"${WORLD}/state/service/control-plane_host-2/task-state")" rejected
   assert_equal "$(<"${WORLD}/state/host/host-2/cp")" off

@@ -2,7 +2,7 @@
 # Phase 4: the recovery host serves the cluster on its own.
 load case
 
-@test "phase 4 starts one service, and publishes the recovery ID only after the others are held" {
+@test "phase 4 starts one service, and publishes the recovery ID only after the others are gated" {
   world_after "${start}"
   assert_voters host-1
   assert_equal "$(in_world scale_of host-1)" 1

@@ -12,7 +12,7 @@ load case
   assert_file_contains "$(here plan-recovery/log)" '3 of 3 servers are voting members; the cluster tolerates the loss of 1'
 }
 
-@test "a service gets its own restart delay and etcd mode back, even if it was held twice" {
+@test "a service gets its own restart delay and etcd mode back, even if it was gated twice" {
   local settings
   world_before "${start}"
   set_state service/control-plane_host-2/delay 7s

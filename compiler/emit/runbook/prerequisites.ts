@@ -71,7 +71,7 @@ export function listCaveats({ cluster, recovery }: Plan) {
     },
     {
       applies: restart === 'none',
-      title: 'The verify script restarts only the servers that script 04 has held.',
+      title: 'The verify script restarts only the servers that script 04 has gated.',
       text: 'Client hosts may keep using the etcd endpoints from before the incident.',
     },
   ].filter(({ applies }) => applies);

@@ -104,7 +104,7 @@ require_no_rival_recovery() {
   local host
   for host in ${CHECKPOINT[survivors]}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
-      'running|held' probe_survivor "${host}"; then
+      'running|stopped' probe_survivor "${host}"; then
       die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
         "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
@@ -113,7 +113,7 @@ require_no_rival_recovery() {
 
 probe_survivor() {
   local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
 }
 
 is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }

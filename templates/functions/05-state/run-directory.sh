@@ -157,7 +157,7 @@ begin_run() {
   run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
 
-# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
+# The gate is a directory that exists only on hosts whose data belongs to this recovery. A gated service cannot start
 # without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
 is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 

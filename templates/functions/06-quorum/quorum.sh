@@ -160,13 +160,13 @@ require_fencing() {
 # Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.
 # A server that has just moved may have left a machine behind, whatever answers at its new address.
 get_servers_to_fence() {
-  local host hold='none'
+  local host service_state='unknown'
   for host in "${SERVERS[@]}"; do
     if has_moved "${host}" && ! is_listed "${host}" "${RECORDED_MOVES}"; then
       echo "${host}"
     elif [[ "${host}" != "${HOST}" && "${STATE_OF["${host}"]}" == 'unreachable' ]]; then
-      if has_marker id; then hold=$(probe_remote_hold "${host}"); fi
-      if [[ "${hold}" != 'held' ]]; then echo "${host}"; fi
+      if has_marker id; then service_state=$(probe_remote_service "${host}"); fi
+      if [[ "${service_state}" != 'stopped' ]]; then echo "${host}"; fi
     fi
   done | paste -sd ' '
 }

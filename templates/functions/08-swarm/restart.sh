@@ -19,8 +19,8 @@ restart_stale_clients() {
   done
 }
 
-# Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A held server is
-# restarted under every policy, because Swarm cannot remove a hold in any other way. A server that has joined as a new
+# Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A gated server is
+# restarted under every policy, because Swarm cannot remove a gate in any other way. A server that has joined as a new
 # one has never seen the old cluster, so a rolling restart leaves it out, and also this host if all others are new.
 select_restarts() {
   local policy="$1"
@@ -60,7 +60,7 @@ restart_hosts() {
   run mkdir -p -- "${RUN_DIR}"
   for host in "$@"; do
     set_marker "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
-    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its hold)
+    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its gate)
     release_service "${SERVICE_OF["${host}"]}" --force
   done
   for host in "$@"; do

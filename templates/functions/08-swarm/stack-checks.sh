@@ -84,7 +84,7 @@ require_planned_environment() {
   fi
   require_planned_ports 'the stack file' "${environment}" ''
 
-  # A hold sets the etcd mode. Values are not shown, because they may be passwords.
+  # Gating a service sets the etcd mode. Values are not shown, because they may be passwords.
   running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
   if changed=$(grep -vxFf <(printf '%s\n' "${environment}") <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then

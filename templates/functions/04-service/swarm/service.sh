@@ -118,11 +118,11 @@ kill_containers() {
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
 }
 
-# An earlier recovery may have left a hold on it.
+# An earlier recovery may have left a gate on it.
 # Change: docker service update --replicas 1 ... ${SERVICE}
 start_service() { release_service "${SERVICE}" --replicas 1; }
 
-# Stops a returning host's Control Plane once its gate is closed. This needs no manager: see hold_service.
+# Stops a returning host's Control Plane once its gate is closed. This needs no manager: see gate_service.
 # When: its Control Plane is running
 stop_returning_service() { kill_containers; }
 
@@ -130,11 +130,11 @@ stop_returning_service() { kill_containers; }
 start_returning_service() {
   local recovery_id="$1"
   local replicas
-  # Swarm starts a held service by itself, but a rollback may have scaled it down.
+  # Swarm starts a gated service by itself, but a rollback may have scaled it down.
   replicas=$(probe_replicas "${SERVICE}")
   # Rarely: a rollback has scaled it down
   # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
-  if [[ "${replicas}" == 0 ]]; then hold_service "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
+  if [[ "${replicas}" == 0 ]]; then gate_service "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
   if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
@@ -168,14 +168,14 @@ probe_returning_service() {
   if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
 }
 
-# A rollback on a returning host must be able to keep its Control Plane stopped, by the hold or by scaling it down.
+# A rollback on a returning host must be able to keep its Control Plane stopped, by the gate or by scaling it down.
 require_stoppable_service() {
-  local leader state held
+  local leader state gated
   leader=$(probe_swarm_leader)
   state=$(get_service_state)
   if [[ "${leader}" == 'elected' || "${state}" == 'stopped' ]]; then return; fi
-  held=$(get_latest_container | jq 'any(.Mounts[]; .Destination == "/plan-recovery")')
-  if [[ "${held}" != 'true' ]]; then
+  gated=$(get_latest_container | jq 'any(.Mounts[]; .Destination == "/plan-recovery")')
+  if [[ "${gated}" != 'true' ]]; then
     die 78 "${SERVICE} is running, and this machine cannot scale it down" \
       "on a Swarm manager: docker service scale --detach ${SERVICE}=0, then run this script again"
   fi
@@ -196,8 +196,8 @@ retire_service() {
   if is_listed "${service}" "${existing}"; then release_service "${service}" --replicas 0; fi
 }
 
-# Prints `held` if this Swarm controls another host and keeps its Control Plane stopped.
-probe_remote_hold() {
+# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped.
+probe_remote_service() {
   local host="$1"
   local replicas node_state
   replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
@@ -206,7 +206,7 @@ probe_remote_hold() {
     return
   fi
   node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
-  if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
+  if [[ "${node_state}" == 'ready' ]]; then echo stopped; else echo "its node is ${node_state}"; fi
 }
 
 # The mark tells other hosts that a recovery is in progress. It is a node label.

@@ -10,9 +10,9 @@ get_service_state() {
 get_stop_command() { echo "systemctl stop ${SERVICE}"; }
 
 get_start_command() {
-  local hold
-  hold=$(get_drop_in_path plan-recovery-hold.conf)
-  echo "rm -f ${hold} && systemctl daemon-reload && systemctl start ${SERVICE}"
+  local drop_in
+  drop_in=$(get_drop_in_path plan-recovery-hold.conf)
+  echo "rm -f ${drop_in} && systemctl daemon-reload && systemctl start ${SERVICE}"
 }
 
 # The credentials are in the data directory or in an opened backup, which also has a configuration.
@@ -43,12 +43,12 @@ require_service_stopped() {
 
 # Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
 stop_service() {
-  local hold
-  hold=$(get_drop_in_path plan-recovery-hold.conf)
+  local drop_in
+  drop_in=$(get_drop_in_path plan-recovery-hold.conf)
   write_drop_in plan-recovery-hold.conf <<END
 # A recovery script has stopped this unit. It does not start while this file exists.
 [Unit]
-AssertPathExists=!${hold}
+AssertPathExists=!${drop_in}
 END
   remove_drop_in plan-recovery-server-mode.conf
   # Change: systemctl daemon-reload
@@ -107,7 +107,7 @@ require_no_service_error() {
 stop_service_for_rollback() { stop_service; }
 
 # systemd cannot stop a service on another host, so a silent survivor is never this recovery's doing.
-probe_remote_hold() { echo silent; }
+probe_remote_service() { echo silent; }
 
 # The mark shows an operator who logs in here that a recovery is in progress.
 set_recovery_mark() {

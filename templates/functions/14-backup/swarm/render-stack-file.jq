@@ -10,7 +10,7 @@ def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.st
 def image: .Labels."com.docker.stack.image" as $deployed | .TaskTemplate.ContainerSpec.Image
   | if . == $deployed then . else sub("(?<tag>:[^:/@]+)@.*"; .tag) end;
 
-# The gate of a held service belongs to one recovery.
+# The gate of a service belongs to one recovery.
 def volume: select(.Target != "/plan-recovery")
   | {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
     + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end

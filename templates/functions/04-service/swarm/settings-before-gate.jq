@@ -1,5 +1,5 @@
-# Reads a service, and prints the settings that a hold changes, separated by semicolons: the restart delay that an
-# earlier hold has saved, the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the
+# Reads a service, and prints the settings that gating changes, separated by semicolons: the restart delay that an
+# earlier gate has saved, the current one, the etcd mode, and OPTION=VALUE for each limit. A gated task fails until the
 # gate opens, and under those limits Swarm would give up on it.
 .[0].Spec | [
   .Labels["plan.recovery.env"] // "",

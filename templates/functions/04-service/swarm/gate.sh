@@ -1,12 +1,12 @@
 # Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
 # the container needs the gate as a bind mount. Labels keep the settings that release_service restores.
-hold_service() {
+gate_service() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
   local settings saved_delay delay mode limits limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  settings=$(docker_retry service inspect "${service}" | jq_settings_before_hold -r)
+  settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
   IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
@@ -19,13 +19,13 @@ hold_service() {
     "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
-# Prints nothing unless the service is held.
+# Prints nothing unless the service is gated.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
 }
 
-# Updates a service with the given options, and removes its hold if it has one.
+# Updates a service with the given options, and removes its gate if it has one.
 release_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
