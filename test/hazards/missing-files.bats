@@ -125,6 +125,6 @@ in_run() {
   local script='systemd/undo/undo-on-host-4.sh'
   world_after systemd/if-needed/07-join-client-host-4-on-host-1.sh
   refused_with 78 'host-4 is serving the restored cluster' "${script}" --drop-writes-since-restore
-  rm -- "$(run_dir host-4)/before/generated.config.json"
+  rm -- "$(run_dir host-4 2)/before/generated.config.json"
   refused_with 78 'generated.config.json has been deleted' "${script}" --drop-writes-since-restore
 }
