@@ -13,7 +13,7 @@ export interface Piece extends Section {
   readonly path: string;
 }
 
-export interface SubjectCode extends ReturnType<typeof readSubjectHeading> {
+interface SubjectCode extends ReturnType<typeof readSubjectHeading> {
   readonly functions: readonly Piece[];
   readonly lines: number;
   /** It changes with any of the functions, but not with their order. */
