@@ -62,8 +62,7 @@ assert_metric() { assert_line "plan_$1{cluster=\"acme\",host=\"host-1\",$2} $3";
 }
 
 @test "the smallest losses are those that trying every set of hosts finds" {
-  local layouts="${BATS_TEST_TMPDIR}/layouts" voters down
-  source templates/functions/14-backup/exposure.sh
+  local layouts="${BATS_TEST_TMPDIR}/layouts" program=templates/functions/14-backup/assess-losses.jq voters down
   # Every database of one or two nodes on five hosts, with up to three instances a node.
   jq -cn 'def subsets: if length == 0 then [] else (.[1:] | subsets) as $rest | $rest, [.[0]] + $rest end;
     def node: ["a", "b", "c", "d", "e"] | subsets | select(length | IN(1, 2, 3));
@@ -76,7 +75,8 @@ assert_metric() { assert_line "plan_$1{cluster=\"acme\",host=\"host-1\",$2} $3";
         | any(.nodes[]; . - $lost != [] and (length == 1 or $has_quorum));
       [["a", "b", "c", "d", "e"] - $down | subsets] as $losses
       | [length, (.[] | select(.readOnly.count != ([$losses[] as $loss | select(is_writable($loss + $down) | not)
-          | $loss | length] | min)))]' < <(assess_losses "${down}" "${voters}" <"${layouts}")
+          | $loss | length] | min)))]' \
+      < <(jq -c --argjson down "${down}" --argjson voters "${voters}" -f "${program}" "${layouts}")
     assert_output '[350]'
   done
 }
