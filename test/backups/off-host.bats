@@ -26,7 +26,7 @@ load case
 @test "a failed copy fails the script, and watch.sh reports it" {
   BUNDLE=encrypted
   mount_at "${WORK}/remote" -t tmpfs -o ro remote
-  SUDO_USER=admin back_up 1 'Read-only file system'
+  SUDO_USER='admin' back_up 1 'Read-only file system'
   assert_output --partial "with root's SSH key and known hosts (/root/.ssh)"
   assert_output --partial 'run: sudo ssh backup@backup.example.com true'
   assert [ -f "$(newest)" ]

@@ -38,6 +38,12 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
   WORLD_INPUT="${WORLD}/disk/node-2/root/manager-token" applied "${enter}" --swarm-token-file -
 }
 
+@test "a join that Docker completes although it has reported an error is not a failure" {
+  world_before "${enter}"
+  fault 'curl */swarm/join' run 'add_node node-2 manager'
+  applied "${enter}" --swarm-token-file /root/manager-token
+}
+
 @test "a relative token file is found in the caller's directory" {
   world_before "${enter}"
   allowed "${enter}" --swarm-token-file root/manager-token

@@ -82,6 +82,7 @@ require_swarm_token() {
 
 # This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
 join_swarm() {
+  local error
   DOCKER_INFO=$(<"${SCRATCH}/docker-info")
   load_swarm_settings
   if [[ -z "${SWARM_MANAGER}" ]]; then
@@ -96,8 +97,12 @@ join_swarm() {
   # Change: POST http://docker/swarm/join (on Docker's socket)
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
-  if [[ -s "${SCRATCH}/output" ]]; then
-    die 75 "could not join the Swarm at ${SWARM_MANAGER}: $(<"${SCRATCH}/output")" \
+  error=$(<"${SCRATCH}/output")
+  if [[ -z "${error}" ]]; then return; fi
+  # Docker reports an error after 20 s, but keeps trying. After a refusal, it is in no Swarm.
+  poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
+  if [[ "${LAST_STATE}" != member* ]]; then
+    die 75 "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
       "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again"
   fi
 }
@@ -112,8 +117,8 @@ build_join_request() {
   listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
   data_path_address=$(get_kept_address dataPathAddress)
   jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
-    --arg remote "${SWARM_MANAGER}" <<<"${SWARM_TOKEN}" \
-    '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data, RemoteAddrs: [$remote], JoinToken: .}'
+    --arg remote "${SWARM_MANAGER}" '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data,
+      RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
 }
 
 # A machine that has moved may have become a manager next to the recovery host again, and its quorum would miss it.
