@@ -17,7 +17,7 @@ const instances = ['a', 'b', 'c'].map((id) => ({
 }));
 
 /** The primary a and the replica c are fenced. The replica b has all that a had published. */
-async function assess(config: object, standby = 'b') {
+async function assess(config: object, standby = 'b', gone = '') {
   const keys = {
     'db:n1/leader': 'hold',
     'db:n1/status': { optime: 100 },
@@ -29,9 +29,9 @@ async function assess(config: object, standby = 'b') {
   const node = JSON.stringify({ ...listed, fenced: ['host-a', 'host-c'] });
   const surveyed = instances.map((each) => ({
     ...each,
-    state: each.id === 'b' ? { position: 100 } : null,
+    state: each.id === 'b' && gone === '' ? { position: 100 } : null,
   }));
-  const variables = ['--argjson', 'node', node, '--arg', 'gone', '', '--arg', 'named', ''];
+  const variables = ['--argjson', 'node', node, '--arg', 'gone', gone, '--arg', 'named', ''];
   return jq('11-promotion/find-missing-instances', variables, surveyed).json();
 }
 
@@ -50,4 +50,8 @@ test('a paused node names its remedy', async () => {
   expect(await jq('11-promotion/describe-hold', options, verdict).text()).toContain(
     'patronictl resume',
   );
+});
+
+test('a node whose hosts are all lost for good is not waited for', async () => {
+  expect((await assess({}, 'b', 'host-a,host-b,host-c')).outcome).toBe('lost');
 });

@@ -15,6 +15,8 @@ elif .outcome == "diverged" then
   "  \(.answered[] | describe)",
   "Choose one, for example: bash recover.sh --promote \(.winner.id)",
   "  \(.outdated | describe_loss)"
+elif .outcome == "lost" then
+  "\(.scope) has no instance left, and leaves its database with its hosts"
 elif .outcome == "paused" then
   "WARNING: \(.scope) stays read-only, because its Patroni is paused, and so promotes nothing",
   "  Run patronictl resume for \(.scope) on one of its instances, then run bash recover.sh again"

@@ -1,5 +1,5 @@
--- Whether this node has replicated rows that it committed between two times. Tables are read only if it committed
--- anything then, and for rows that have not been changed since.
+-- Whether this node has replicated rows that it committed after one time and up to another. Tables are read only
+-- if it committed anything then, and for rows that have not been changed since.
 SET plan.after = :'after';
 SET plan.before = :'before';
 SET plan.found = 'false';
@@ -10,7 +10,7 @@ BEGIN
     generate_series(greatest(next - 1000000, 3), next) AS id,
     pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
   WHERE c.roident = 0 AND extract(epoch FROM c.timestamp) > current_setting('plan.after')::numeric
-    AND extract(epoch FROM c.timestamp) < current_setting('plan.before')::numeric;
+    AND extract(epoch FROM c.timestamp) <= current_setting('plan.before')::numeric;
   FOR member IN SELECT set_reloid, pg_get_expr(set_row_filter, set_reloid) AS filter
     FROM spock.replication_set_table WHERE ids IS NOT NULL
   LOOP

@@ -38,6 +38,7 @@ list_promotion_work() {
 
 # Prints the held node with one of these outcomes:
 #   released     it is no longer held, or no longer exists
+#   lost         the disks of all its instances are lost for good
 #   paused       its Patroni is in maintenance mode
 #   starting     the instances in `missing` should answer soon
 #   absent       those in `missing` are not running
@@ -115,7 +116,11 @@ settle_hold() {
     return
   fi
   report_hold "${verdict}"
-  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${scope}" "${verdict}"; else HELD_NODES+=("${scope}"); fi
+  case "${outcome}" in
+    promote) promote_winner "${scope}" "${verdict}" ;;
+    lost) ;;
+    *) HELD_NODES+=("${scope}") ;;
+  esac
 }
 
 # Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.

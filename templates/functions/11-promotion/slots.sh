@@ -7,7 +7,7 @@
 # plan-recovery/promotions/NODE records what is left to do:
 #   read_only     the instances that accept no writes until they have all their slots
 #   is_promoted   the promotion has been seen
-#   peers         {PEER: {has_slot, position, sent_until, received_until}} as of the promotion: see sql_park_slots
+#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots
 
 # Prepares an instance of a replicated database for its promotion. Fails if the instance does not answer.
 park_slots() {

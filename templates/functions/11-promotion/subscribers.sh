@@ -82,20 +82,34 @@ resume_subscriber() {
 
 check_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
-  local database="${scope%%:*}" node="${scope#*:}" fields slot reached received_until position has_slot sent_until sql
-  fields=$(get_promotion "${scope}" | jq -r --arg node "${node}" --arg peer "${peer}" --argjson progress "${progress}" \
-    '[($progress[$node] | .slot, .lsn, .received_until), (.peers[$peer] | .position, .has_slot, .sent_until)] | @tsv')
-  read -r slot reached received_until position has_slot sent_until <<<"${fields}"
-  if ((reached > position)); then
+  local database="${scope%%:*}" node="${scope#*:}" state after before
+  state=$({ get_promotion "${scope}" && echo "${progress}"; } \
+    | jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}")
+  if jq -e .is_ahead <<<"${state}" >/dev/null; then
     note_missing_rows "${database}" "${node}-${peer}-ahead" \
       "${node} lacks its last rows from before its promotion, which only ${peer} has received"
-    sql=$(sql_rewind_subscription slot="${slot}" position="${position}")
-    # Rarely: a subscriber has received more than the promoted replica had
-    # Irreversible: psql SELECT pg_replication_origin_advance(...) (back to the position of the promotion)
-    run query_instance "${database}" "${theirs}" "${name}" "${sql}"
-  elif [[ "${has_slot}" == 'false' ]] && ((reached < position)); then
-    note_undelivered_rows "${database}" "${name}" "${node}" "${own}" "${peer}" "${received_until}" "${sent_until}"
+  elif jq -e '.has_slot | not' <<<"${state}" >/dev/null; then
+    after=$(jq -r .received_until <<<"${state}")
+    before=$(jq -r .last_commit <<<"${state}")
+    note_undelivered_rows "${database}" "${name}" "${node}" "${own}" "${peer}" "${after}" "${before}"
   fi
+  move_subscription "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
+}
+
+move_subscription() {
+  local database="$1" peer="$2" name="$3" own="$4" theirs="$5" state="$6"
+  local fields slot position time sql exact='null'
+  fields=$(jq -r '"\(.slot) \(.position) \(.time)"' <<<"${state}")
+  read -r slot position time <<<"${fields}"
+  if [[ "${time}" != 'null' ]]; then
+    sql=$(sql_find_resume_position peer="${peer}" time="${time}")
+    # Change: psql SELECT pg_current_xact_id() (an empty transaction)
+    exact=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
+  fi
+  if [[ "${exact}" != 'null' ]]; then position="${exact}"; fi
+  sql=$(sql_move_subscription slot="${slot}" position="${position}")
+  # Irreversible: psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary)
+  run query_instance "${database}" "${theirs}" "${name}" "${sql}"
 }
 
 # A provider does not send again what the old primary has confirmed, even if the replica never got it.

@@ -8,6 +8,7 @@ import { expectExit } from '../host.ts';
 import { hasSpock, idOf, startNodes } from './nodes.ts';
 
 const slot = 'spk_app_n1_sub_n1_n2';
+const flushWal = 'SELECT pg_switch_wal()'; // Spock commits asynchronously
 const insert = (from: number, to: number) => `INSERT INTO t SELECT generate_series(${from}, ${to})`;
 
 /** n1 gets a replica that receives nothing more. Before Postgres 16, a replica cannot have a logical slot. */
@@ -24,6 +25,9 @@ async function startWithLaggingReplica(slots: 'with slots' | 'without slots') {
   async function promote() {
     stop('n1', 'immediate');
     start('n1b');
+    const isIdle =
+      "SELECT wait_event LIKE 'Recovery%' FROM pg_stat_activity WHERE backend_type = 'startup'";
+    await nodes.waitUntil('n1b', isIdle, 't');
     nodes.describe('n1b', 'n2');
     expectExit(await call('start', `park_slots db1:n1 ${idOf('n1b')}`), 0);
     cluster.etcd.set('/patroni/db1:n1/leader', idOf('n1b'));
@@ -39,7 +43,9 @@ test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slo
       await startWithLaggingReplica(slots);
     await replicate('n1', insert(1, 5000));
     if (!hasSpock) sql('n2', `SELECT pg_replication_origin_advance('${slot}', '1/0')`);
-    stop('n2');
+    sql('n2', flushWal);
+    // After a crash, only its commits show how far it had got.
+    stop('n2', hasSpock && slots === 'without slots' ? 'immediate' : 'fast');
     await promote();
     if (slots === 'without slots') expect(() => sql('n1b', insert(-1, -1))).toThrow('read-only');
     expectExit(await finish(), 0);
@@ -127,3 +133,24 @@ test('an idle replica is ok after its primary has restarted, and one with commit
   start('n1b');
   expectExit(await verify(), 75, 'has commits that its primary');
 }, 240_000);
+
+test.runIf(hasSpock)(
+  'a subscriber that has crashed gets nothing twice from an old copy of its slot',
+  async () => {
+    const { sql, replicate, start, stop, promote, finish, waitUntil, postgresDirectory } =
+      await startWithLaggingReplica('with slots');
+    await replicate('n1', 'CREATE TABLE log (line int); INSERT INTO log VALUES (1)');
+    stop('n2', 'immediate');
+    sql('n1', 'INSERT INTO log VALUES (2)');
+    stop('n1');
+    await $({ cwd: postgresDirectory })`cp -a n1/pg_wal/. n1b/pg_wal`;
+    start('n1');
+    await promote();
+    start('n2');
+    const { output } = await finish();
+    expect(output).not.toContain('WARNING');
+    await waitUntil('n2', 'SELECT max(line) FROM log', '2');
+    expect(sql('n2', 'SELECT count(*) FROM log')).toBe('2');
+  },
+  240_000,
+);

@@ -52,6 +52,9 @@ END;
 
 CREATE FUNCTION sync_event() RETURNS pg_lsn RETURN pg_logical_emit_message(true, 'spock', '');
 
+CREATE FUNCTION get_lsn_from_commit_ts(name, timestamptz) RETURNS pg_lsn
+RETURN (SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = $1);
+
 -- There is no plugin spock_output. The search path puts this before Postgres's own function.
 CREATE FUNCTION pg_create_logical_replication_slot(name, name) RETURNS name
 RETURN (SELECT slot_name FROM pg_catalog.pg_create_logical_replication_slot($1, 'pgoutput'));

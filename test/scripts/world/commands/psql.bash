@@ -30,7 +30,8 @@ respond() {
     *has_large_objects*) print_profile ;;
     *spock.exception_log*) echo '[]' ;;
     *spock_gen_slot_name*) print_peers ;;
-    *plan_recovery_*) ;; # creates or renames a slot
+    *get_lsn_from_commit_ts*) printf '%s\n' "${LSN}" ;;
+    *plan_recovery_* | *pg_replication_origin_advance*) ;;
     *plan.found*) echo false ;;
     *'min(c.timestamp)'*) echo '"0"' ;;
     *spock.sync_event*) printf '%s\n' "${LSN}" ;;
@@ -82,11 +83,12 @@ compare_commits() {
   echo true
 }
 
-# Node nN is on host-N, unless it has replicas.
 print_profile() {
-  local node="n${TARGET##*-}" slots='"slot"' number subscriptions=''
+  local node slots='"slot"' number subscriptions=''
   if [[ -n "${INSTANCE}" ]] && ! is primary "${INSTANCE}"; then return; fi
-  if [[ "${INSTANCE}" =~ -(n[0-9]+)- ]]; then node="${BASH_REMATCH[1]}"; fi
+  node=$(jq -r --arg host "${TARGET}" 'first(.instances[]? | select(.host_id == $host).node_name)' \
+    "${STATE_DIR}"/database/*.json)
+  node="${node%%$'\n'*}"
   if is "host/${TARGET}/no-slots" yes; then slots=''; fi
   for ((number = 1; number <= ${#HOSTS[@]}; number++)); do
     subscriptions+=",\"n${number}\":{\"name\":\"sub\",\"slot\":\"slot\",\"sets\":[],\"is_enabled\":true}"
@@ -101,7 +103,7 @@ print_peers() {
   local number peers=''
   for ((number = 1; number <= ${#HOSTS[@]}; number++)); do
     if [[ "${INSTANCE}" == *"-n${number}-"* ]]; then continue; fi
-    peers+=",\"n${number}\":{\"has_slot\":true,\"position\":${LSN},\"sent_until\":\"0\"}"
+    peers+=",\"n${number}\":{\"has_slot\":true,\"position\":${LSN},\"last_commit\":\"0\"}"
   done
   printf '{%s}\n' "${peers#,}"
 }

@@ -1,4 +1,4 @@
--- Makes a subscription resume at an earlier position. Its worker holds the origin for a moment each time it tries to connect.
+-- Makes a subscription resume at another position. Its worker holds the origin for a moment each time it tries to connect.
 -- Writes: pg_replication_origin_advance
 SET plan.slot = :'slot';
 SET plan.position = :'position';
