@@ -16,20 +16,29 @@ const readme = read('README.md');
 
 type Files = readonly { readonly path: string; readonly text: string }[];
 
-/** Lists the relative links that lead to none of these files, or to none of its headings. */
+/** Lists the relative links that lead to none of these files, or to none of its headings or functions. */
 function findBrokenLinks(files: Files): readonly string[] {
   const documents = files.filter(({ path }) => path.endsWith('.md'));
   const targets = new Set([
     ...files.map(({ path }) => path),
+    ...files.flatMap(({ path, text }) =>
+      path.endsWith('.sh')
+        ? (text.match(/^\w+(?=\(\) )|(?<=^# ---- )runtime/gmu) ?? []).map(
+            (name) => `${path}#${name}`,
+          )
+        : [],
+    ),
     ...documents.flatMap(({ path, text }) =>
       [...text.matchAll(/^#+ (.*)$/gmu)].map(([, title = '']) => `${path}#${toAnchor(title)}`),
     ),
   ]);
   return documents.flatMap(({ path, text }) =>
-    [...text.matchAll(/\]\((?!https:)([^)]+?)(?:#L[\dL-]+)?\)/gu)].flatMap(([, link = '']) => {
-      const target = link.startsWith('#') ? path + link : posix.join(posix.dirname(path), link);
-      return targets.has(target) ? [] : `${path}: ${link}`;
-    }),
+    [...text.matchAll(/\]\((?!https:)([^)]+?)(?:(?<=\.sh#\w+)-\d+)?\)/gu)].flatMap(
+      ([, link = '']) => {
+        const target = link.startsWith('#') ? path + link : posix.join(posix.dirname(path), link);
+        return targets.has(target) ? [] : `${path}: ${link}`;
+      },
+    ),
   );
 }
 

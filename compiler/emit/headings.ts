@@ -1,6 +1,7 @@
 // The comments that divide the functions of a script by subject, and each subject by source file.
 
 import { type BashFunction, parseFunctions } from '../bash/functions.ts';
+import { compareText } from '../text/characters.ts';
 
 /** The headings above a function, each with its comment. They are empty in the scripts of earlier releases. */
 export interface Headings {
@@ -65,4 +66,9 @@ export function joinUnderHeadings(
 
 export function removeHeadings(text: string): string {
   return text.replace(heading, '');
+}
+
+/** A subject is read from its bash, so the jq and SQL that it calls come after that. */
+export function compareFiles(a: string, b: string): number {
+  return Number(b.endsWith('.sh')) - Number(a.endsWith('.sh')) || compareText(a, b);
 }

@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
-import { addFileHeading, formatSubjectHeading } from './headings.ts';
+import { addFileHeading, compareFiles, formatSubjectHeading } from './headings.ts';
 
 const orchestrators = ['swarm', 'systemd'] as const;
 type Orchestrator = (typeof orchestrators)[number];
@@ -45,7 +45,7 @@ export function loadMonitoring(number: number): string {
 function listFiles(folder: string): readonly string[] {
   return readdirSync(new URL(folder, root), { recursive: true, encoding: 'utf8' })
     .map((path) => path.replaceAll('\\', '/'))
-    .sort();
+    .sort(compareFiles);
 }
 
 function loadHeading(number: number, folder: string): string {

@@ -1,8 +1,7 @@
 // Arranges the code of a bundle by subject, in two parts: what the usual recovery reaches, and the rest.
 
 import { sha256 } from '../../io/sha256.ts';
-import { compareText } from '../../text/characters.ts';
-import { readFileHeading, readSubjectHeading } from '../headings.ts';
+import { compareFiles, readFileHeading, readSubjectHeading } from '../headings.ts';
 import { findUsualFunctions, listExpectedConditions } from './paths.ts';
 import type { ScriptKind } from './reading-list.ts';
 import { locateSections, type Section, sumLines } from './sections.ts';
@@ -90,7 +89,7 @@ function groupBySubject(functions: readonly Piece[]): readonly SubjectCode[] {
     .map((pieces) => ({
       ...readSubjectHeading(pieces[0]?.subject ?? ''),
       functions: pieces.sort((a, b) =>
-        compareText(readFileHeading(a.file), readFileHeading(b.file)),
+        compareFiles(readFileHeading(a.file), readFileHeading(b.file)),
       ),
       lines: sumLines(pieces),
       fingerprint: sha256(
