@@ -76,7 +76,8 @@ const converters: Readonly<Record<string, (path: string) => string>> = {
   },
   '.sql': (path) => {
     const { name, comment, code } = splitProgram(path, '--');
-    return `${comment}sql_${name}() {\n  fill_sql "$@" <<'SQL'\n${indent(code)}\nSQL\n}\n`;
+    const command = /:'\w+'/u.test(code) ? 'fill_sql "$@"' : 'cat';
+    return `${comment}sql_${name}() {\n  ${command} <<'SQL'\n${indent(code)}\nSQL\n}\n`;
   },
 };
 

@@ -13,7 +13,7 @@
 #   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
 #   --from FILE   restore this backup instead of this host's data, losing every change made since
 #   --identity FILE   the age private key for an encrypted backup
-#   --hold-promotions   the other servers may have kept running while host-1 was cut off from them
+#   --hold-promotions   compare the instances of every node before any is promoted; use it if the others ran on without this host
 #   --address ADDRESS   this machine's IP address, if the inventory has another
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N
@@ -22,55 +22,55 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   prepare_snapshot:
-#    2975   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]
-#    2980   etcdctl snapshot save $RUN_DIR/saving.db  [if no backup is restored]
+#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @salvage_snapshot:7
+#       etcdctl snapshot save $RUN_DIR/saving.db  [if no backup is restored]  @salvage_snapshot:13
 #   stage_restored_data:
-#    2962   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
-#     317   {chown,chmod,chcon} ... $RUN_DIR/half
+#       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
+#       {chown,chmod,chcon} ... $RUN_DIR/half  @set_owner:6
 #   revive_swarm:  [if the Swarm has no leader]
-#    2554   ss --kill --tcp state established ...  (connections to the Swarm's manager port)
-#    2536 ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)
-#   leave_swarm:  [rarely, if this host has moved]
-#    1336 ! docker swarm leave --force  (stops all of that Swarm's containers here)
+#       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
+#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:17
+#   abandon_swarm:  [rarely, if this host has moved]
+#     ! docker swarm leave --force  (stops all of that Swarm's containers here)  @leave_swarm:2
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
-#    2936   docker pull <image>  [if the image is not on this machine]
-#    2329   write <path>  (each other file of the backup that is missing here)
-#    2913 ! docker swarm init --advertise-addr <address>
-#    2919   docker node update --availability drain <node>
-#    2921   docker stack deploy --resolve-image never --compose-file - control-plane
-#    1257   docker service scale <service>=0
-#    1371   docker service update ... --constraint-add node.id==<node> control-plane_host-1
-#    1374 ! docker node demote <old node>
-#    1376 ! docker node rm --force <old node>
+#       docker pull <image>  [if the image is not on this machine]  @pull_missing_image:8
+#       write <path>  (each other file of the backup that is missing here)  @install_archived_files:8
+#     ! docker swarm init --advertise-addr <address> ...  (with the ports and settings of the old Swarm)  @create_swarm:18
+#       docker node update --availability drain <node>  @create_swarm:24
+#       docker stack deploy --resolve-image never --compose-file - control-plane  @create_swarm:26
+#       docker service scale <service>=0  @scale_down_hosts:6
+#       docker service update ... --constraint-add node.id==<node> control-plane_host-1  @pin_service:14
+#     ! docker node demote <old node>  @pin_service:17
+#     ! docker node rm --force <old node>  @pin_service:19
 #   stop_old_member:
-#    1501   docker service scale control-plane_host-1=0
-#    1523   docker kill <container>  (of control-plane_host-1)
-#    2975   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
-#    2980   etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]
+#       docker service scale control-plane_host-1=0  @stop_service:3
+#       docker kill <container>  (of control-plane_host-1)  @kill_containers:5
+#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]  @salvage_snapshot:7
+#       etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]  @salvage_snapshot:13
 #   scale_down_hosts:
-#    1257   docker service scale {control-plane_host-2,control-plane_host-3}=0
+#       docker service scale {control-plane_host-2,control-plane_host-3}=0  @scale_down_hosts:6
 #   stop_database_containers:  [if the Swarm has no leader]
-#    2574   docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)
-#    2577   docker kill <container>  (once its Postgres has stopped)
+#       docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)  @stop_database_container:8
+#       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:11
 #   apply_new_address:  [rarely, if this host has moved]
-#    1317   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1
+#       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1  @set_service_address:10
 #   install_credentials:  [rarely, if this host has lost its credentials]
-#     286   mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
-#    3304   write {certificates,generated.config.json}  (from the backup)
-#    2329   write <path>  (each other file of the backup that is missing here)
+#       mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
+#       write {certificates,generated.config.json}  (from the backup)  @install_credentials:9
+#       write <path>  (each other file of the backup that is missing here)  @install_archived_files:8
 #   finish_preparation:
-#    1545   docker node update --availability active --label-add plan.recovery=<recovery> <node>
+#       docker node update --availability active --label-add plan.recovery=<recovery> <node>  @set_recovery_mark:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -125,7 +125,6 @@ readonly -A SERVICE_OF=(
   ['host-3']='control-plane_host-3'
 )
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts every container on this host.'
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -137,6 +136,7 @@ readonly -A OPTION_SYNTAX=(
   ['--identity']='FILE'
   ['--hold-promotions']=''
 )
+readonly IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts every container on this host.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -145,12 +145,12 @@ preflight() {
   select_run_to_prepare
   require_no_unfinished_recovery
   select_source 'local' '' ''
-  require_valid_fenced_option
+  require_valid_fenced_option "${BACKUP_VOTERS}"
   require_recoverable_host "${CREDENTIALS_DIR}"
-  require_quorum_lost
+  require_quorum_lost "${SOURCE}"
   require_usable_source
-  require_fencing
-  assess_data_currency
+  require_fencing "${SOURCE}"
+  assess_data_currency "${SOURCE}"
   assess_swarm
 }
 
@@ -173,7 +173,7 @@ apply() {
     step "1.3 Revive the Swarm with ${HOST} as its only manager" revive_swarm
   elif [[ "${SWARM_ACTION}" != 'keep' ]]; then
     # Rarely: this host has moved
-    if [[ "${SWARM_ACTION}" == 'replace' ]]; then step '1.3 Leave the Swarm, which has its former address' leave_swarm; fi
+    if [[ "${SWARM_ACTION}" == 'replace' ]]; then step '1.3 Leave the Swarm, which has its former address' abandon_swarm; fi
     # Rarely: this machine has no Swarm or no stack
     step "1.3 Create a new Swarm and deploy stack ${STACK}, scaled to 0" create_swarm
   fi
@@ -203,16 +203,33 @@ finish_preparation() {
   local survivors
   survivors=$(get_other_servers_in running)
   if [[ "${SWARM_ACTION}" == 'keep' || -n "${survivors}" ]]; then set_marker old-logins; fi
-  set_recovery_mark
+  set_recovery_mark "${RUN_DIR##*/}"
   write_checkpoint
 }
 
 # ---- functions
 
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
+
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
 }
 
 # Data is set aside by renaming, which is atomic only within one writable file system.
@@ -272,57 +289,7 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
-set_aside() {
-  local name target attempt
-  for name in "$@"; do
-    if [[ ! -e "${name}" ]]; then continue; fi
-    target="${RUN_DIR}/before" attempt=0
-    while [[ -e "${target}/${name}" ]]; do
-      attempt=$((attempt + 1))
-      target="${RUN_DIR}/attempt-${attempt}"
-    done
-    run mkdir -p -- "${target}"
-    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
-    run mv -T -- "${name}" "${target}/${name}"
-  done
-}
-
-copy_atomically() {
-  local source="$1" target="$2"
-  run rm -rf -- "${RUN_DIR:?}/copying"
-  run cp -a -- "${source}" "${RUN_DIR}/copying"
-  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
-  run mv -T -- "${RUN_DIR}/copying" "${target}"
-}
-
-# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
-get_data_digest() {
-  local directory="$1"
-  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
-}
-
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# Prints where the etcd directory from before this recovery is now.
-get_original_data_dir() {
-  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
-}
-
-# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
-set_owner() {
-  local directory="$1"
-  local original
-  original=$(get_original_data_dir)
-  # Change: {chown,chmod,chcon} ... ${directory}
-  if [[ "${OWNER}" != 'reference' ]]; then
-    run chown -R "${OWNER}" -- "${directory}"
-  elif [[ -e "${original}" ]]; then
-    run chown -R --reference="${original}" -- "${directory}"
-    run chmod --reference="${original}" -- "${directory}"
-    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
-  fi
-}
+# == lists.sh
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -341,6 +308,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -404,6 +373,8 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+# == options.sh
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -447,6 +418,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -460,7 +433,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -483,6 +458,30 @@ die() {
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
 }
+
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -543,6 +542,8 @@ get_age() {
     echo unknown
   fi
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -637,6 +638,30 @@ require_gnu_tar() {
   require_version 1.29 tar --version
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -661,7 +686,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -681,9 +706,12 @@ fill_in_variables() {
   printf '%s\n' "${filled}"
 }
 
+# == former-addresses.sh
+# Finds what still uses the address that a host had before it moved.
+
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
 require_silent_former_addresses() {
-  local host former url listening
+  local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
     former="${FORMER_ADDRESS_OF["${host}"]}"
@@ -695,8 +723,11 @@ require_silent_former_addresses() {
   listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
-      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    if [[ "${host}" == "${HOST}" ]]; then
+      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
+    fi
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
   fi
 }
 
@@ -711,6 +742,13 @@ covers_address() {
 }
 
 is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -794,9 +832,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -810,6 +848,55 @@ replace_former_addresses() {
   done
   sed -E "${program}"
 }
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS, REVISION_OF, STATE_OF, VOTERS_OF
+
+# == api.sh
 
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
@@ -828,6 +915,8 @@ probe_api() {
     *) echo unknown ;;
   esac
 }
+
+# == etcd-client.sh
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
@@ -857,13 +946,15 @@ get_stored_value() {
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
+# == etcd-server.sh
+
 # Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
 # loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
 start_temporary_etcd() {
-  local directory="$1" listen_url="$2" client_url="$3"
+  local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
   local -a arguments=(
-    --data-dir "${directory}" --name "${HOST}" "${@:4}"
+    --data-dir "${directory}" --name "${HOST}" "${@:5}"
     --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
     --listen-peer-urls 'https://127.0.0.1:32380'
     --trusted-ca-file "${certificates}/ca.crt"
@@ -875,11 +966,11 @@ start_temporary_etcd() {
   )
   megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
   debug "run: etcd ${arguments[*]}"
-  etcd "${arguments[@]}" >"${RUN_DIR}/etcd.log" 2>&1 &
+  etcd "${arguments[@]}" >"${log_file}" 2>&1 &
   ETCD_PID="$!"
   EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
   export ETCDCTL_ENDPOINTS="${client_url}"
-  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${RUN_DIR}/etcd.log" \
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
     'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
@@ -912,8 +1003,9 @@ is_login_denied() {
 
 # Prints the first fatal error in the log of the temporary etcd, if there is one.
 get_etcd_failure() {
+  local log_file="$1"
   jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
-    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${RUN_DIR}/etcd.log"
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
 # etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.
@@ -952,6 +1044,8 @@ restore_snapshot() {
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
     --initial-cluster-token "${cluster_token}" "${options[@]}"
 }
+
+# == members.sh
 
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
@@ -1065,6 +1159,16 @@ get_other_servers_in() {
   done | paste -sd ' '
 }
 
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == configured-files.sh
+# Finds the files that the Control Plane's settings name.
+
 # Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
 filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
 
@@ -1073,6 +1177,8 @@ list_configured_files() {
   local config="$1"
   jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
 }
+
+# == credentials.sh
 
 # Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
 require_credentials() {
@@ -1130,16 +1236,26 @@ get_ca_fingerprint() {
   openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -1157,6 +1273,8 @@ require_machine_id() {
 record_machine_id() {
   if [[ -n "${MACHINE_ID}" ]]; then run write_file plan-recovery/machine-id </etc/machine-id; fi
 }
+
+# == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -1240,6 +1358,8 @@ probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
 }
 
+# == swarm/gate.sh
+
 # Prints those of the hosts that have a service. That of a removed host may have been deleted.
 get_deployed_hosts() {
   local existing host
@@ -1257,6 +1377,9 @@ scale_down_hosts() {
   # Change: docker service scale ${SERVICE_OF[$@]}=0
   if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
 }
+
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
 
 # Reads paths inside a container, and prints where its mounts put them on this host.
 map_container_paths() {
@@ -1298,6 +1421,8 @@ get_image_tag() {
   if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
 }
 
+# == swarm/new-address.sh
+
 apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
 
 # The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
@@ -1305,13 +1430,8 @@ set_service_address() {
   local host="$1" service="$2"
   local settings setting
   local -a changes=()
-  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
-    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
-      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
-        | from_entries) as $old
-      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
-      | .PGEDGE_PEER_ADDRESSES //= [$address]
-      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' | jq_readdress_environment -Rnr \
+    --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}")
   if [[ -z "${settings}" ]]; then return 0; fi
   for setting in ${settings}; do changes+=(--env-add "${setting}"); done
   # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
@@ -1329,13 +1449,15 @@ has_stale_swarm_address() {
       || return 1
     if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
   fi
-  is_ip_address "${address}" && ! has_address "${address}"
+  is_ip_address "${address}" && ! is_own_address "${address}"
 } 2>/dev/null
 
 leave_swarm() {
   # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
   run docker_retry swarm leave --force
 }
+
+# == swarm/placement.sh
 
 # Prints the node ID in a service's constraints, or nothing.
 get_pinned_node() {
@@ -1378,6 +1500,10 @@ pin_service() {
   fi
 }
 
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
+
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {
   if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
@@ -1418,6 +1544,8 @@ probe_service_existence() {
     echo "${if_absent}"
   fi
 }
+
+# == swarm/service.sh
 
 require_service_manager() { require_commands 'docker'; }
 
@@ -1525,8 +1653,8 @@ kill_containers() {
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
 }
 
-# Prints `held` if this Swarm controls another host and keeps its Control Plane stopped.
-probe_remote_hold() {
+# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped.
+probe_remote_service() {
   local host="$1"
   local replicas node_state
   replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
@@ -1535,16 +1663,39 @@ probe_remote_hold() {
     return
   fi
   node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
-  if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
+  if [[ "${node_state}" == 'ready' ]]; then echo stopped; else echo "its node is ${node_state}"; fi
 }
 
 # The mark tells other hosts that a recovery is in progress. It is a node label.
 set_recovery_mark() {
+  local recovery="$1"
   local node
   node=$(get_docker_info .Swarm.NodeID)
   # Change: docker node update --availability active --label-add plan.recovery=<recovery> <node>
-  run docker_retry node update --availability active --label-add "plan.recovery=${RUN_DIR##*/}" "${node}"
+  run docker_retry node update --availability active --label-add "plan.recovery=${recovery}" "${node}"
 }
+
+# == swarm/readdress-environment.jq
+
+# Reads a Control Plane's NAME=VALUE lines, and prints those that change when it moves from $former to $address.
+jq_readdress_environment() {
+  jq '
+    ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+      | from_entries) as $old
+    | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+    | .PGEDGE_PEER_ADDRESSES //= [$address]
+    | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: IS_DATA_CURRENT, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, copying, id
+# State in plan-recovery/, on disk or in etcd: joined, seal
+
+# == checkpoint.sh
 
 # Records what phase 1 has verified, for phases 2 to 4. The file keeps the name that released bundles look for.
 write_checkpoint() {
@@ -1567,19 +1718,88 @@ END
 # Sets IS_DATA_CURRENT to yes if no failover can be missing from this host's data. That takes a member which has been
 # running since it last had a leader: one that has restarted serves no clients, and may have been away for any time.
 assess_data_currency() {
+  local source="$1"
   local has_leader
   IS_DATA_CURRENT='no'
-  if [[ "${SOURCE}" != 'local' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
+  if [[ "${source}" != 'local' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
   has_leader=$(probe_leader "${CLIENT_URL}")
   if [[ "${has_leader}" == 'no' ]]; then IS_DATA_CURRENT='yes'; fi
 }
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
+# == progress.sh
+# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
+# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+
+# Prints the state of the recovery in a directory: how it was given up, or else its stage.
+#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
+#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
+#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Only the recovery host has the file `source`.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}")
+  is_one_of "${state}" "$@"
+}
+
+is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
+has_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}")
+  is_one_of "${stage}" "$@"
+}
+
+has_started() { has_stage started finished; }
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -1590,8 +1810,6 @@ set_marker() {
   run touch -- "${RUN_DIR}/${name}"
   run sync -- "${RUN_DIR}"
 }
-
-is_abandoned() { has_marker undone || has_marker superseded; }
 
 exit_already_done() {
   info "Already done. Next: ${NEXT}"
@@ -1617,39 +1835,51 @@ select_run_to_prepare() {
   select_latest_run
   require_no_partial_rollback
   if is_start_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
-  if has_marker started && ! is_abandoned && load_credentials "${DATA_DIR}"; then
+  if is_in_state started finished && load_credentials "${DATA_DIR}"; then
     state=$(probe_server "${HOST}")
     if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
-    if ! compgen -G "${RUN_DIR}/*-verify-on-*.done" >/dev/null; then require_restored_cluster_down; fi
+    if is_in_state started; then require_restored_cluster_down; fi
     warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
   fi
-  if has_marker started || is_abandoned; then select_next_run; fi
+  if has_started || is_abandoned; then select_next_run; fi
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
 }
 
 # If the servers that have rejoined have a quorum without this host, the recovery only needs to wait for it.
 require_restored_cluster_down() {
+  local host
+  host=$(find_server_of_recovery "${RUN_DIR##*/}")
+  if [[ -n "${host}" ]]; then
+    die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
+      "run this script again in a minute. If ${SERVICE} stays down, check its log"
+  fi
+}
+
+# Prints another server that has a leader in the cluster which a recovery, PLAN-N, has restored, or nothing.
+find_server_of_recovery() {
+  local name="$1"
   local host published
   survey_servers "${OTHER_SERVERS[@]}"
   for host in $(get_other_servers_in serving); do
     if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
-      && [[ "${published%.*}" == "${RUN_DIR##*/}" ]]; then
-      die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
-        "run this script again in a minute. If ${SERVICE} stays down, check its log"
+      && [[ "${published%.*}" == "${name}" ]]; then
+      echo "${host}"
+      return
     fi
   done
 }
 
 # Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
 is_start_interrupted() {
-  if ! has_marker started || ! has_marker id || is_abandoned; then return 1; fi
-  if compgen -G "${RUN_DIR}/*-start-on-*.done" >/dev/null; then return 1; fi # the gate may have been deleted since
+  if ! is_in_state started || ! has_marker id || has_finished_start; then return 1; fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
   ! is_gate_open
 }
 
+has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+
 require_no_partial_rollback() {
-  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
+  if is_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
   fi
 }
@@ -1672,14 +1902,17 @@ get_host_of_recovery() {
   printf '%s\n' "${without_cluster%-*-*}"
 }
 
-# This also reads the directories that earlier releases left.
 is_unfinished_run() {
   local directory="$1"
-  if [[ ! -e "${directory}/before/etcd" || "${directory}" == *.undone* ]]; then return 1; fi
-  if [[ -e "${directory}/started" || -e "${directory}/superseded" ]]; then return 1; fi
-  if [[ ! -e "${directory}/cleared" ]]; then return 0; fi
-  if compgen -G "${directory}/*.done" >/dev/null; then return 1; fi
-  [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
+  local state
+  if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
+  state=$(get_recovery_state "${directory}")
+  if [[ "${state}" == 'cleared' ]]; then
+    # Earlier releases did not record that a host had rejoined.
+    [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
+  else
+    is_one_of "${state}" restored rolling-back
+  fi
 }
 
 # Begins a recovery under a new ID, unless it has begun. PLAN-N alone can repeat on a rebuilt machine.
@@ -1713,62 +1946,92 @@ begin_run() {
   run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
 
-# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
+# The gate is a directory that exists only on hosts whose data belongs to this recovery. A gated service cannot start
 # without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
 is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
-# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
-# stopped member with intact data. `voters` is the member list that the server reports, or null.
-get_quorum_rule() {
-  cat <<'JQ'
-def quorum_size: length / 2 | floor + 1;
-def ids_in(states): map(select(.state | IN(states)).id);
+# == set-aside.sh
+# A recovery deletes no data. What it replaces goes to RUN_DIR/before, from where a rollback puts it back.
 
-# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
-def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
-
-# Counts the voters that can run, in the list that comes closest to a majority.
-def count_voters:
-  ids_in("running", "startable") as $can_run
-  | reported_voter_lists
-  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-    | .missing = .required - (.available | length))
-  | min_by(.missing);
-
-# `hosts` are the servers that the verdict is due to.
-def assess_quorum:
-  count_voters as $count
-  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-    else {verdict: "lost", hosts: $count.available} end
-  | . + ($count | {required, missing,
-      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-JQ
+# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
+    run mv -T -- "${name}" "${target}/${name}"
+  done
 }
+
+copy_atomically() {
+  local source="$1" target="$2"
+  run rm -rf -- "${RUN_DIR:?}/copying"
+  run cp -a -- "${source}" "${RUN_DIR}/copying"
+  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
+  run mv -T -- "${RUN_DIR}/copying" "${target}"
+}
+
+# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
+get_data_digest() {
+  local directory="$1"
+  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
+}
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints where the etcd directory from before this recovery is now.
+get_original_data_dir() {
+  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
+set_owner() {
+  local directory="$1"
+  local original
+  original=$(get_original_data_dir)
+  # Change: {chown,chmod,chcon} ... ${directory}
+  if [[ "${OWNER}" != 'reference' ]]; then
+    run chown -R "${OWNER}" -- "${directory}"
+  elif [[ -e "${original}" ]]; then
+    run chown -R --reference="${original}" -- "${directory}"
+    run chmod --reference="${original}" -- "${directory}"
+    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
+  fi
+}
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+#
+# Sets: OPTIONS, QUORUM_HOSTS, QUORUM_VERDICT, STATE_OF, TALLY
+# State in $RUN_DIR: id
+# State in plan-recovery/, on disk or in etcd: joined
+
+# == quorum.sh
 
 # Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
 assess_survey() {
-  local rule host result
-  rule=$(get_quorum_rule)
+  local host result
   result=$(
     for host in "${SERVERS[@]}"; do
       echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq -Rnr "${rule}"'
-      [inputs | split(" ") as [$id, $state, $voters]
-        | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
-      | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"'
+    done | jq_assess_survey -Rnr
   )
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
 # Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
+# The source is `local` if this host's own data is to be restored.
 require_quorum_lost() {
+  local source="$1"
   local service_state stop_command fix
   require_silent_former_addresses
   require_no_leader "${SERVERS[@]}"
@@ -1782,7 +2045,7 @@ require_quorum_lost() {
         "if it has just started, wait a minute; otherwise correct the ports. Only if they are right and it cannot start: ${stop_command}, then run this script again"
     fi
     # Starting it may be all that the cluster needs.
-    if [[ "${SOURCE}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
+    if [[ "${source}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
   fi
 
   # The old members do not accept this one from its new address.
@@ -1857,12 +2120,13 @@ require_known_server() {
   fi
 }
 
+# A backup may name voters that the inventory does not.
 require_valid_fenced_option() {
-  local fenced="${OPTIONS[--fenced]:-}"
-  local host
+  local backup_voters="$1"
+  local host fenced="${OPTIONS[--fenced]:-}"
   for host in ${fenced//,/ }; do
     if has_moved "${host}"; then continue; fi
-    if [[ "${host}" == "${HOST}" ]] || ! is_listed "${host}" "${OTHER_SERVERS[*]} ${BACKUP_VOTERS}"; then
+    if [[ "${host}" == "${HOST}" ]] || ! is_listed "${host}" "${OTHER_SERVERS[*]} ${backup_voters}"; then
       die 64 "--fenced names ${host}, which is not one of the other servers" "choose from: ${OTHER_SERVERS[*]}"
     fi
   done
@@ -1870,6 +2134,7 @@ require_valid_fenced_option() {
 
 # Silence proves nothing, so the operator confirms that each unreachable server is off.
 require_fencing() {
+  local source="$1"
   local unreachable host machine typed
   local -a unconfirmed=()
   unreachable=$(get_servers_to_fence)
@@ -1895,20 +2160,20 @@ require_fencing() {
   # The answer may have taken minutes.
   OPTIONS[--fenced]="${unreachable// /,}"
   log "Confirmed: --fenced ${OPTIONS[--fenced]}"
-  require_quorum_lost
-  require_fencing
+  require_quorum_lost "${source}"
+  require_fencing "${source}"
 }
 
 # Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.
 # A server that has just moved may have left a machine behind, whatever answers at its new address.
 get_servers_to_fence() {
-  local host hold='none'
+  local host service_state='unknown'
   for host in "${SERVERS[@]}"; do
     if has_moved "${host}" && ! is_listed "${host}" "${RECORDED_MOVES}"; then
       echo "${host}"
     elif [[ "${host}" != "${HOST}" && "${STATE_OF["${host}"]}" == 'unreachable' ]]; then
-      if has_marker id; then hold=$(probe_remote_hold "${host}"); fi
-      if [[ "${hold}" != 'held' ]]; then echo "${host}"; fi
+      if has_marker id; then service_state=$(probe_remote_service "${host}"); fi
+      if [[ "${service_state}" != 'stopped' ]]; then echo "${host}"; fi
     fi
   done | paste -sd ' '
 }
@@ -1929,13 +2194,64 @@ require_highest_revision() {
   done
 }
 
+# == assess-survey.jq
+
+# Reads a line with the ID, the state and the voters of each server, and prints VERDICT;HOSTS;TALLY.
+jq_assess_survey() {
+  jq '
+    # The rule for "is quorum lost". Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
+    # stopped member with intact data. `voters` is the member list that the server reports, or null.
+
+    def quorum_size: length / 2 | floor + 1;
+    def ids_in(states): map(select(.state | IN(states)).id);
+
+    # Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+    # Counts the voters that can run, in the list that comes closest to a majority.
+    def count_voters:
+      ids_in("running", "startable") as $can_run
+      | reported_voter_lists
+      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+        | .missing = .required - (.available | length))
+      | min_by(.missing);
+
+    # `hosts` are the servers that the verdict is due to.
+    def assess_quorum:
+      count_voters as $count
+      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+        else {verdict: "lost", hosts: $count.available} end
+      | . + ($count | {required, missing,
+          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+
+    [inputs | split(" ") as [$id, $state, $voters]
+      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# Sets: ARCHIVE_DIR
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
 list_archives() {
-  local file
-  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
     fi
   done | sort -rn | cut -f 2-
 }
@@ -2152,10 +2468,9 @@ extract_snapshot() {
   fi
 }
 
-fail_rehearsal() {
-  local problem="$1"
-  die 78 "${BACKUP_FILE} ${problem}" "run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
-}
+# == encoding.sh
+# An archive may be encrypted, compressed, or both in either order. The content decides, because files get renamed in
+# transit.
 
 # Prints archive, snapshot, or the program that decodes the file.
 get_backup_format() {
@@ -2259,6 +2574,15 @@ stream_snapshot() {
   fi
 }
 
+# == files.sh
+# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
+# host's archive.
+
+# Takes the files that this machine lacks from the archive that is open in a directory.
+use_archive_files() { ARCHIVE_DIR="$1"; }
+
+has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
+
 is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
 
 # Prints where a file can be read before anything is installed, or fails.
@@ -2277,7 +2601,10 @@ locate_file() {
 require_file() {
   local path="$1" user="$2"
   if locate_file "${path}" >/dev/null; then return; fi
-  if is_new_machine_view; then fail_rehearsal "does not contain ${path}, which ${user} needs"; fi
+  if is_new_machine_view; then
+    die 78 "the backup does not contain ${path}, which ${user} needs" \
+      'put the file on this machine or into before.files, take a backup, then run this script again'
+  fi
   die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
 }
 
@@ -2294,7 +2621,7 @@ require_valid_api_certificates() {
   local paths path file
   paths=$(
     printf '%s\n' "${API_TLS[@]}"
-    if [[ -n "${ARCHIVE_DIR:-}" ]]; then get_recorded '.tlsFiles[]'; fi
+    if has_archive_files; then get_recorded '.tlsFiles[]'; fi
     list_tls_files 2>/dev/null || true # a new machine has no service to ask
   )
   while IFS= read -r path; do
@@ -2322,7 +2649,7 @@ has_expired_certificate() {
 # Installs the opened archive's files and mounted directories, except for those that this machine has.
 install_archived_files() {
   local paths path
-  if [[ -z "${ARCHIVE_DIR:-}" ]]; then return; fi
+  if ! has_archive_files; then return; fi
   paths=$(find "${ARCHIVE_DIR}/files" -type f -printf '/%P\n' 2>/dev/null) || paths=''
   while IFS= read -r path; do
     if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
@@ -2354,6 +2681,9 @@ require_relocated_api_certificate() {
   fi
 }
 
+# == share.sh
+# Backups may be on a network share, which the outage that took the servers can take too.
+
 # Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
 # path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
 is_responding() {
@@ -2367,6 +2697,9 @@ require_responding() {
   local path="$1" fix="$2"
   if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
 }
+
+# == version.sh
+# The Control Plane's version. A newer release migrates the data in etcd for good, and an older one cannot read it.
 
 # Prints a number that orders minor releases, or 0 for a development build.
 get_release_number() {
@@ -2403,18 +2736,33 @@ require_version_of_backup() {
   if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
 }
 
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# Sets: STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
+# State in $RUN_DIR: deploying, swarm-settings
+# State in plan-recovery/, on disk or in etcd: new-swarm, snapshots, stack.yaml
+
+# == revival.sh
+
 # Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive, create or replace.
 assess_swarm() {
   local node_state
   load_docker_info
+  load_swarm_settings
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
     SWARM_ACTION='create'
+    # Rarely: this machine has no Swarm or no stack
     require_stack_source 'this machine is not in a Swarm'
+    report_new_swarm_settings
     return
   elif has_stale_swarm_address; then
     SWARM_ACTION='replace'
+    # Rarely: this host has moved
     require_stack_source 'a Swarm cannot follow this machine to its new address'
+    report_new_swarm_settings
     return
   fi
   require_swarm_manager
@@ -2515,27 +2863,30 @@ require_own_service() {
   existing=$(get_service_names)
   if has_marker deploying || ! is_listed "${SERVICE}" "${existing}"; then
     SWARM_ACTION='create'
+    # Rarely: this machine has no Swarm or no stack
     require_stack_source "the Swarm has no complete stack with service ${SERVICE}"
   fi
 }
 
 # Makes this machine the only manager, with the network settings that it had.
 revive_swarm() {
-  local docker_root address listing is_revived='yes'
+  local docker_root address interface listing is_revived='yes'
   local -a settings
   docker_root=$(get_docker_info .DockerRootDir)
   address=$(get_docker_info .Swarm.NodeAddr)
   if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
-  listing=$(jq -r --arg address "${address}" 'with_entries(select(.value | IN("", 0, "0.0.0.0:2377") | not))
-    | {"--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address), "--listen-addr": .ListenAddr,
-       "--data-path-addr": .DataPathAddr, "--data-path-port": .DataPathPort}
-    | to_entries[] | select(.value) | .key, .value' "${docker_root}/swarm/docker-state.json")
+  interface=$(get_address_behind_nat "${address}")
+  listing=$(
+    jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
+      "${docker_root}/swarm/docker-state.json"
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
+  )
   mapfile -t settings <<<"${listing}"
   close_manager_connections "${docker_root}"
   # A revival that timed out may still take effect, and a second one would restart the containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "docker swarm init did not succeed: $(<"${SCRATCH}/output")"
+    warn "the revival did not succeed: $(<"${SCRATCH}/output")"
     is_revived='no'
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
@@ -2588,13 +2939,115 @@ get_advertise_address() {
       if [[ "${address}" == "${ADDRESS}" ]]; then
         echo "${ip_address}"
       else
-        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+        get_source_address "${ip_address}"
       fi
       return
     done
   done
   die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
 }
+
+# Prints the address from which this machine reaches another.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == settings.sh
+# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+
+# Prints the settings that Docker knows now, as JSON.
+get_swarm_settings() {
+  local docker_root state
+  docker_root=$(get_docker_info .DockerRootDir)
+  state=$(jq -c objects "${docker_root}/swarm/docker-state.json" 2>/dev/null) || state=''
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# Sets SWARM_SETTINGS. From the least to the most trusted, they come from this host's newest archive, the backup that is
+# being restored, the Swarm that this recovery has left, and Docker.
+load_swarm_settings() {
+  SWARM_SETTINGS=$(
+    {
+      get_archived_swarm_settings
+      get_recorded .swarm
+      cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings" 2>/dev/null || true
+      get_swarm_settings
+    } | jq -sc add
+  )
+}
+
+get_archived_swarm_settings() {
+  local archive
+  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  archive=$(list_archives | sed -n 1p)
+  if [[ -z "${archive}" ]]; then return 0; fi
+  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
+} 2>/dev/null
+
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# Docker forgets the settings when it leaves, and this script may be interrupted before it has created the new Swarm.
+abandon_swarm() {
+  run write_file "${RUN_DIR}/swarm-settings" <<<"${SWARM_SETTINGS}"
+  leave_swarm
+}
+
+# Prints one of the addresses in the settings, unless it belongs to a lost machine or a former network.
+get_kept_address() {
+  local name="$1"
+  local address
+  address=$(get_swarm_setting ".${name}")
+  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
+    echo "${address}"
+  fi
+}
+
+# Prints the options of "docker swarm init" for a new Swarm, one word per line.
+list_new_swarm_options() {
+  local address listen_address data_path_address port listen_port
+  address=$(get_kept_address advertiseAddress)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  listen_address=$(get_kept_address listenAddress)
+  if [[ -z "${listen_address}" ]]; then listen_address=$(get_address_behind_nat "${address}"); fi
+  data_path_address=$(get_kept_address dataPathAddress)
+  port=$(get_swarm_setting '.managerPort // 2377')
+  listen_port=$(get_swarm_setting ".listenPort // ${port}")
+
+  if ((port != listen_port)); then address=$(join_host_port "${address}" "${port}"); fi
+  printf '%s\n' --advertise-addr "${address}"
+  if [[ -n "${listen_address}" ]] || ((listen_port != 2377)); then
+    echo --listen-addr
+    join_host_port "${listen_address:-0.0.0.0}" "${listen_port}"
+  fi
+  if [[ -n "${data_path_address}" ]]; then printf '%s\n' --data-path-addr "${data_path_address}"; fi
+  jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
+}
+
+# Prints the address of the interface if an address is translated to it. Docker refuses to choose among several.
+get_address_behind_nat() {
+  local address="$1"
+  if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi
+}
+
+join_host_port() {
+  local address="$1" port="$2"
+  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
+}
+
+report_new_swarm_settings() {
+  local options lost
+  options=$(list_new_swarm_options)
+  info "A new Swarm would get: ${options//$'\n'/ }"
+  lost=$(get_swarm_setting '.notKept | values | join(", ")')
+  if [[ -n "${lost}" ]]; then warn "a new Swarm does not keep these settings, so set them again afterwards: ${lost}"; fi
+}
+
+# == stack-checks.sh
+# Whether a new Swarm could run this host's Control Plane from a stack file. Phase 1 and the rehearsal both ask this.
 
 require_deployable_stack() {
   local file="$1"
@@ -2661,7 +3114,7 @@ require_mount_sources() {
   while IFS= read -r path; do
     if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
       continue
-    elif [[ -n "${ARCHIVE_DIR:-}" ]] && grep -qxF -- "${path}" <<<"${directories}"; then
+    elif has_archive_files && grep -qxF -- "${path}" <<<"${directories}"; then
       continue
     elif [[ -e "${path}" ]]; then
       warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
@@ -2680,9 +3133,9 @@ require_planned_environment() {
   fi
   require_planned_ports 'the stack file' "${environment}" ''
 
-  # A hold sets the etcd mode. Values are not shown, because they may be passwords.
+  # Gating a service sets the etcd mode. Values are not shown, because they may be passwords.
   running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
-  if [[ -z "${ARCHIVE_DIR:-}" || -z "${running}" ]]; then return; fi
+  if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
   if changed=$(grep -vxFf <(printf '%s\n' "${environment}") <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
     warn "the stack file does not set ${changed} as in the Control Plane that was running"
   fi
@@ -2697,6 +3150,9 @@ require_stack_image() {
   if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
     tag=$(get_image_tag "${image}")
     require_version_of_backup 'the stack file' "${tag}"
+    if [[ -n "${running}" && "${running%@*}" != "${image%@*}" && "${running%@*}" != "${image}:latest" ]]; then
+      warn "the stack file has the image ${image}, but the Control Plane was running ${running%@*}"
+    fi
   fi
 
   if { ! is_new_machine_view && has_image "${image}"; } || is_in_registry "${image}"; then
@@ -2719,6 +3175,10 @@ is_in_registry() {
   local image="$1"
   http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
 }
+
+# == stack-reader.sh
+# Reading stack files. Hosts have no YAML tool, and Docker 20.10 has no "stack config". The checks use what is found
+# here only as evidence against a file, so YAML that this does not understand never blocks a recovery.
 
 # Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
 # share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
@@ -2864,6 +3324,8 @@ list_stack_environment() {
     index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
 }
 
+# == stack.sh
+
 require_stack_source() {
   local reason="$1"
   local file
@@ -2887,7 +3349,8 @@ find_stack_source() {
   while IFS= read -r backup; do
     if [[ "${backup}" == *.tar ]] && tar -xOf "${backup}" --occurrence stack.yaml >/dev/null 2>&1; then
       open_backup "${backup}" "${SCRATCH}/latest"
-      STACK_SOURCE="${SCRATCH}/latest/stack.yaml" ARCHIVE_DIR="${ARCHIVE_DIR:-${SCRATCH}/latest}"
+      STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
+      if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi
       return
     fi
   done <<<"${backups}"
@@ -2898,7 +3361,8 @@ get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.
 # Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that none
 # starts before its data is in place.
 create_swarm() {
-  local node_state address node stack_file
+  local node_state listing node stack_file
+  local -a options
   stack_file=$(get_stack_file)
   pull_missing_image
   install_archived_files
@@ -2909,9 +3373,10 @@ create_swarm() {
   load_docker_info # this machine may have just left a Swarm
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
-    address=$(get_advertise_address)
-    # Irreversible: docker swarm init --advertise-addr <address>
-    run docker_once swarm init --advertise-addr "${address}"
+    listing=$(list_new_swarm_options)
+    mapfile -t options <<<"${listing}"
+    # Irreversible: docker swarm init --advertise-addr <address> ... (with the ports and settings of the old Swarm)
+    run docker_once swarm init "${options[@]}"
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
@@ -2954,6 +3419,83 @@ add_stack_version() {
   if ! grep -qE '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
 }
 
+# == revival-addresses.jq
+
+# Reads this node's docker-state.json, and prints the options that keep its addresses in a revival, one word per line.
+# A node that has recorded none advertises $address. Unless $interface is empty, it listens there instead of everywhere.
+jq_revival_addresses() {
+  jq '
+    if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
+    | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
+    | {
+      "--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address),
+      "--listen-addr": .ListenAddr,
+      "--data-path-addr": .DataPathAddr
+    }
+    | to_entries[] | select(.value) | .key, .value' "$@"
+}
+
+# == swarm-init-options.jq
+
+# Reads a Swarm's settings, and prints the options of "docker swarm init" for those that hold on every node and differ
+# from Docker's defaults, one word per line.
+jq_swarm_init_options() {
+  jq '
+    def option($name; $default): values | select(. != $default) | $name, .;
+    def duration: values | "\(. / 1e6 | floor)ms";
+
+    (.dataPathPort | option("--data-path-port"; 4789)),
+    (select(.addressPools[0] and (.addressPools != ["10.0.0.0/8"] or (.subnetSize // 24) != 24))
+      | (.addressPools[] | "--default-addr-pool", .), "--default-addr-pool-mask-length", .subnetSize // 24),
+    (.taskHistoryLimit | option("--task-history-limit"; 5)),
+    (.heartbeat | duration | option("--dispatcher-heartbeat"; "5000ms")),
+    (.certificateExpiry | duration | option("--cert-expiry"; "7776000000ms")),
+    (.snapshotInterval | option("--snapshot-interval"; 10000)),
+    (.maxSnapshots | option("--max-snapshots"; 0))' "$@"
+}
+
+# == swarm-settings.jq
+
+# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
+# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+jq_swarm_settings() {
+  jq '
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# ==== 9. Restore ======================================================================================================
+# Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
+# this host's data is taken from a copy, so the original stays as it is.
+#
+# Sets: BACKUP_FILE, BACKUP_REVISION, BACKUP_VOTERS, COPIED_DIGEST, CREDENTIALS_DIR, EXIT_HOOKS,
+#   IS_SNAPSHOT_VERIFIED, SOURCE
+# State in $RUN_DIR: copy, etcd.log, half, id, new, revision, saving.db, snapshot.db, source
+# State in plan-recovery/, on disk or in etcd: seal
+
+# == restore.sh
+
 # Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
 stage_restored_data() {
   local -a restore_options=("$@")
@@ -2966,6 +3508,8 @@ stage_restored_data() {
   run mv -T -- "${staging}" "${RUN_DIR}/new"
 }
 
+# == salvage.sh
+
 # etcd cannot save a snapshot without quorum. So a temporary etcd does it, as a one-member cluster on a copy of the
 # data. Unlike member/snap/db, the result includes the write-ahead log and has a checksum.
 salvage_snapshot() {
@@ -2973,7 +3517,8 @@ salvage_snapshot() {
   local copy="${RUN_DIR}/copy"
   copy_idle_data "${copy}"
   # Change: etcd --data-dir ${copy} ... --force-new-cluster ... (on a copy of etcd/, on loopback only)
-  until start_temporary_etcd "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; do
+  until start_temporary_etcd "${RUN_DIR}/etcd.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" \
+    --force-new-cluster; do
     skip_newest_raft_snapshot "${copy}"
   done
   if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
@@ -3003,7 +3548,7 @@ copy_idle_data() {
 skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
-  failure=$(get_etcd_failure)
+  failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
   if [[ -z "${failure}" ]]; then
     die 75 'the temporary etcd exited without reporting an error' \
       "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"
@@ -3051,6 +3596,8 @@ refresh_stale_snapshot() {
   prepare_snapshot
 }
 
+# == source.sh
+
 # The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
@@ -3063,7 +3610,8 @@ require_recoverable_host() {
   require_valid_api_certificates
   require_renamable_data
   require_free_loopback_ports
-  require_service_as_planned
+  require_service_as_planned "${directory}"
+  # Rarely: a backup is restored
   if [[ -e "${SCRATCH}/backup/running.json" ]]; then
     version=$(get_installed_version)
     require_version_of_backup 'this machine' "${version}"
@@ -3094,6 +3642,7 @@ select_source() {
     require_no_running_server
     die_with_backups "${DATA_DIR} holds no Control Plane data"
   fi
+  # Rarely: a backup is restored
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
@@ -3114,9 +3663,11 @@ require_no_running_server() {
 
 # After a second loss, the current data is newer than the snapshot that the inventory names.
 has_been_restored() {
-  local marker
-  for marker in "plan-recovery/${PLAN}"-*/started; do
-    if [[ -e "${marker}" && ! -e "${marker%/*}/undone" ]]; then return 0; fi
+  local directory stage
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if has_any_file "${directory}"/{undone,undo-on-*.done,quorum-intact}; then continue; fi
+    stage=$(get_recovery_stage "${directory}") # a later attempt may have superseded it
+    if is_one_of "${stage}" started finished; then return 0; fi
   done
   return 1
 }
@@ -3167,7 +3718,8 @@ load_backup() {
     die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
-    CREDENTIALS_DIR="${directory}" ARCHIVE_DIR="${directory}"
+    CREDENTIALS_DIR="${directory}"
+    use_archive_files "${directory}"
   elif [[ ! -e generated.config.json ]]; then
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
       "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
@@ -3229,6 +3781,7 @@ report_backup_loss() {
 }
 
 # Exits because this host's data cannot be used, and lists the other sources.
+# Rarely: this host's data cannot be used
 die_with_backups() {
   local problem="$1"
   local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
@@ -3422,6 +3975,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -3445,7 +3999,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

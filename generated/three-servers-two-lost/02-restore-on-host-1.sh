@@ -16,22 +16,22 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   stage_restored_data:  [rarely, if phase 1 has not restored it yet]
-#    1241   etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted
-#     227   {chown,chmod,chcon} ... $RUN_DIR/half
+#       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
+#       {chown,chmod,chcon} ... $RUN_DIR/half  @set_owner:6
 #   swap_data:
-#     187   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
-#     120   mv $RUN_DIR/new etcd
+#       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
+#       mv $RUN_DIR/new etcd  @swap_data:7
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -41,6 +41,7 @@ declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-1'
+declare API_URL='http://192.168.104.1:3000'
 declare PEER_URL='https://192.168.104.1:2380'
 readonly -a OTHER_SERVERS=('host-2' 'host-3')
 readonly PREPARE_SCRIPT='01-prepare-on-host-1.sh'
@@ -79,7 +80,6 @@ readonly -A SERVICE_OF=(
   ['host-3']='control-plane_host-3'
 )
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -87,12 +87,13 @@ readonly -A OPTION_SYNTAX=(
   ['--incident']='N'
   ['--verbose']=''
 )
+readonly IRREVERSIBLE=''
 
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
   load_checkpoint
-  exit_if_done
+  exit_if_phase_done
   require_own_host
   require_etcd_tools 'etcdutl'
   require_valid_checkpoint
@@ -124,10 +125,27 @@ swap_data() {
 
 # ---- functions
 
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
+
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
 }
 
 # Data is set aside by renaming, which is atomic only within one writable file system.
@@ -173,66 +191,7 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
-set_aside() {
-  local name target attempt
-  for name in "$@"; do
-    if [[ ! -e "${name}" ]]; then continue; fi
-    target="${RUN_DIR}/before" attempt=0
-    while [[ -e "${target}/${name}" ]]; do
-      attempt=$((attempt + 1))
-      target="${RUN_DIR}/attempt-${attempt}"
-    done
-    run mkdir -p -- "${target}"
-    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
-    run mv -T -- "${name}" "${target}/${name}"
-  done
-}
-
-# Like set_aside, but leaves the entries in place.
-keep_copies() {
-  local name
-  run mkdir -p -- "${RUN_DIR}/before"
-  for name in "$@"; do
-    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then copy_atomically "${name}" "${RUN_DIR}/before/${name}"; fi
-  done
-}
-
-copy_atomically() {
-  local source="$1" target="$2"
-  run rm -rf -- "${RUN_DIR:?}/copying"
-  run cp -a -- "${source}" "${RUN_DIR}/copying"
-  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
-  run mv -T -- "${RUN_DIR}/copying" "${target}"
-}
-
-# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
-get_data_digest() {
-  local directory="$1"
-  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
-}
-
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# Prints where the etcd directory from before this recovery is now.
-get_original_data_dir() {
-  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
-}
-
-# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
-set_owner() {
-  local directory="$1"
-  local original
-  original=$(get_original_data_dir)
-  # Change: {chown,chmod,chcon} ... ${directory}
-  if [[ "${OWNER}" != 'reference' ]]; then
-    run chown -R "${OWNER}" -- "${directory}"
-  elif [[ -e "${original}" ]]; then
-    run chown -R --reference="${original}" -- "${directory}"
-    run chmod --reference="${original}" -- "${directory}"
-    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
-  fi
-}
+# == lists.sh
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -251,6 +210,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -314,6 +275,8 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+# == options.sh
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -357,6 +320,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -370,7 +335,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -388,6 +355,30 @@ die() {
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
 }
+
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -436,6 +427,8 @@ die_waiting() {
   local limit="$1" subject="$2"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -520,6 +513,30 @@ require_base_tools() {
   fi
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -544,7 +561,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -564,9 +581,12 @@ fill_in_variables() {
   printf '%s\n' "${filled}"
 }
 
+# == former-addresses.sh
+# Finds what still uses the address that a host had before it moved.
+
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
 require_silent_former_addresses() {
-  local host former url listening
+  local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
     former="${FORMER_ADDRESS_OF["${host}"]}"
@@ -578,10 +598,20 @@ require_silent_former_addresses() {
   listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
-      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    if [[ "${host}" == "${HOST}" ]]; then
+      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
+    fi
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
   fi
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -665,9 +695,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -681,6 +711,55 @@ replace_former_addresses() {
   done
   sed -E "${program}"
 }
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: REVISION_OF, STATE_OF, VOTERS_OF
+
+# == api.sh
 
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
@@ -700,6 +779,8 @@ probe_api() {
   esac
 }
 
+# == etcd-server.sh
+
 # Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
 # earlier restore had, even on a rebuilt machine.
 restore_snapshot() {
@@ -714,6 +795,8 @@ restore_snapshot() {
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
     --initial-cluster-token "${cluster_token}" "${options[@]}"
 }
+
+# == members.sh
 
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
@@ -827,6 +910,15 @@ get_other_servers_in() {
   done | paste -sd ' '
 }
 
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == credentials.sh
+
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
   require_this_machine
@@ -858,16 +950,26 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -881,6 +983,8 @@ require_machine_id() {
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
+
+# == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -931,6 +1035,8 @@ probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
 }
 
+# == swarm/placement.sh
+
 # Prints the state of the node that a service runs on: ready, down or unknown.
 probe_service_node() {
   local service="$1"
@@ -942,6 +1048,10 @@ probe_service_node() {
   fi
   docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
 } 2>/dev/null
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {
@@ -984,6 +1094,8 @@ probe_service_existence() {
   fi
 }
 
+# == swarm/service.sh
+
 require_service_manager() { require_commands 'docker'; }
 
 # Prints running or stopped for this host's Control Plane.
@@ -1007,8 +1119,8 @@ require_service_stopped() {
   fi
 }
 
-# Prints `held` if this Swarm controls another host and keeps its Control Plane stopped.
-probe_remote_hold() {
+# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped.
+probe_remote_service() {
   local host="$1"
   local replicas node_state
   replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
@@ -1017,21 +1129,33 @@ probe_remote_hold() {
     return
   fi
   node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
-  if [[ "${node_state}" == 'ready' ]]; then echo held; else echo "its node is ${node_state}"; fi
+  if [[ "${node_state}" == 'ready' ]]; then echo stopped; else echo "its node is ${node_state}"; fi
 }
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: CHECKPOINT, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, copying, id
+# State in plan-recovery/, on disk or in etcd: seal
+
+# == checkpoint.sh
 
 # Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
 load_checkpoint() {
   local key value
   declare -gA CHECKPOINT=()
-  if [[ ! -s plan-recovery/seal ]]; then
-    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
+  if [[ -s plan-recovery/seal ]]; then
+    while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
+    if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
+      die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+    fi
+    RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
+  else
+    select_current_run # once the service has been started, the checkpoint is no longer needed
+    if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
   fi
-  while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
-  if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
-    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
-  fi
-  RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
   if is_abandoned || ! has_marker id; then
     die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   fi
@@ -1072,12 +1196,18 @@ lock_etcd_database() {
   fi
 }
 
+# Phases 2 and 3 work on the data directly, so they never run again once the service has been started on it.
+exit_if_phase_done() {
+  if has_started; then exit_already_done; fi
+  exit_if_done
+}
+
 # If a survivor of phase 1 has gone silent and this recovery did not stop it, someone else may be recovering it.
 require_no_rival_recovery() {
   local host
   for host in ${CHECKPOINT[survivors]}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
-      'running|held' probe_survivor "${host}"; then
+      'running|stopped' probe_survivor "${host}"; then
       die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
         "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
@@ -1086,21 +1216,99 @@ require_no_rival_recovery() {
 
 probe_survivor() {
   local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_hold "${host}"; fi
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
 }
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
+# == progress.sh
+# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
+# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+
+# Prints the state of the recovery in a directory: how it was given up, or else its stage.
+#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
+#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
+#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Only the recovery host has the file `source`.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the recovery that began last in a plan-recovery directory, under any plan, or nothing.
+# Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
+get_current_run() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # not snapshots/, which may hang
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}")
+  is_one_of "${state}" "$@"
+}
+
+is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
+has_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}")
+  is_one_of "${stage}" "$@"
+}
+
+has_started() { has_stage started finished; }
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
-
-is_abandoned() { has_marker undone || has_marker superseded; }
 
 exit_already_done() {
   info "Already done. Next: ${NEXT}"
@@ -1111,6 +1319,23 @@ exit_if_done() {
   if has_marker "${SELF##*/}.done"; then exit_already_done; fi
 }
 
+# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+select_latest_run() {
+  local directory latest=1
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+# Sets RUN_DIR to the recovery that began last on this host or, if that has another plan, to this plan's latest.
+select_current_run() {
+  RUN_DIR=$(get_current_run plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
+}
+
 require_matching_incident() {
   local number="${RUN_DIR##*-}"
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
@@ -1118,50 +1343,86 @@ require_matching_incident() {
   fi
 }
 
-# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
-# stopped member with intact data. `voters` is the member list that the server reports, or null.
-get_quorum_rule() {
-  cat <<'JQ'
-def quorum_size: length / 2 | floor + 1;
-def ids_in(states): map(select(.state | IN(states)).id);
+# == set-aside.sh
+# A recovery deletes no data. What it replaces goes to RUN_DIR/before, from where a rollback puts it back.
 
-# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
-def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
-
-# Counts the voters that can run, in the list that comes closest to a majority.
-def count_voters:
-  ids_in("running", "startable") as $can_run
-  | reported_voter_lists
-  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-    | .missing = .required - (.available | length))
-  | min_by(.missing);
-
-# `hosts` are the servers that the verdict is due to.
-def assess_quorum:
-  count_voters as $count
-  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-    else {verdict: "lost", hosts: $count.available} end
-  | . + ($count | {required, missing,
-      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-JQ
+# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
+    run mv -T -- "${name}" "${target}/${name}"
+  done
 }
+
+# Like set_aside, but leaves the entries in place.
+keep_copies() {
+  local name
+  run mkdir -p -- "${RUN_DIR}/before"
+  for name in "$@"; do
+    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then copy_atomically "${name}" "${RUN_DIR}/before/${name}"; fi
+  done
+}
+
+copy_atomically() {
+  local source="$1" target="$2"
+  run rm -rf -- "${RUN_DIR:?}/copying"
+  run cp -a -- "${source}" "${RUN_DIR}/copying"
+  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
+  run mv -T -- "${RUN_DIR}/copying" "${target}"
+}
+
+# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
+get_data_digest() {
+  local directory="$1"
+  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
+}
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints where the etcd directory from before this recovery is now.
+get_original_data_dir() {
+  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
+set_owner() {
+  local directory="$1"
+  local original
+  original=$(get_original_data_dir)
+  # Change: {chown,chmod,chcon} ... ${directory}
+  if [[ "${OWNER}" != 'reference' ]]; then
+    run chown -R "${OWNER}" -- "${directory}"
+  elif [[ -e "${original}" ]]; then
+    run chown -R --reference="${original}" -- "${directory}"
+    run chmod --reference="${original}" -- "${directory}"
+    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
+  fi
+}
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+#
+# Sets: QUORUM_HOSTS, QUORUM_VERDICT, TALLY
+# State in $RUN_DIR: id, revision
+
+# == quorum.sh
 
 # Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
 assess_survey() {
-  local rule host result
-  rule=$(get_quorum_rule)
+  local host result
   result=$(
     for host in "${SERVERS[@]}"; do
       echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq -Rnr "${rule}"'
-      [inputs | split(" ") as [$id, $state, $voters]
-        | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
-      | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"'
+    done | jq_assess_survey -Rnr
   )
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
@@ -1172,7 +1433,7 @@ require_no_other_cluster() {
   require_silent_former_addresses
   require_no_leader "${OTHER_SERVERS[@]}"
   require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
-  if ! has_marker started; then
+  if ! has_started; then
     revision=$(<"${RUN_DIR}/revision")
     require_highest_revision "${revision}"
   fi
@@ -1232,6 +1493,54 @@ require_highest_revision() {
     fi
   done
 }
+
+# == assess-survey.jq
+
+# Reads a line with the ID, the state and the voters of each server, and prints VERDICT;HOSTS;TALLY.
+jq_assess_survey() {
+  jq '
+    # The rule for "is quorum lost". Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
+    # stopped member with intact data. `voters` is the member list that the server reports, or null.
+
+    def quorum_size: length / 2 | floor + 1;
+    def ids_in(states): map(select(.state | IN(states)).id);
+
+    # Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+    # Counts the voters that can run, in the list that comes closest to a majority.
+    def count_voters:
+      ids_in("running", "startable") as $can_run
+      | reported_voter_lists
+      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+        | .missing = .required - (.available | length))
+      | min_by(.missing);
+
+    # `hosts` are the servers that the verdict is due to.
+    def assess_quorum:
+      count_voters as $count
+      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+        else {verdict: "lost", hosts: $count.available} end
+      | . + ($count | {required, missing,
+          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+
+    [inputs | split(" ") as [$id, $state, $voters]
+      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
+}
+
+# ==== 9. Restore ======================================================================================================
+# Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
+# this host's data is taken from a copy, so the original stays as it is.
+#
+# State in $RUN_DIR: half, new, snapshot.db
+
+# == restore.sh
 
 # Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
 stage_restored_data() {
@@ -1355,6 +1664,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -1378,7 +1688,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

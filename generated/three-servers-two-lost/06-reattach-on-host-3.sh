@@ -5,6 +5,7 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
 # Only its etcd membership is replaced. The old etcd/ is set aside, not deleted.
+# Cannot be undone: etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it), if a database node has replicas; psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary), if a database node has replicas; on rarer paths, the changes that its header marks with "!".
 #
 # Options:
 #   --apply   make the changes
@@ -17,62 +18,72 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#    1748   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    1335 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    1730   POST http://docker/swarm/join  (on Docker's socket)
+#       docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]  @resign_as_manager:10
+#     ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]  @leave_swarm:2
+#       POST http://docker/swarm/join  (on Docker's socket)  @join_swarm:15
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
-#    1373   docker service update ... --constraint-add node.id==<node> control-plane_host-3
-#    1376 ! docker node demote <old node>
-#    1378 ! docker node rm --force <old node>
+#       docker service update ... --constraint-add node.id==<node> control-plane_host-3  @pin_service:14
+#     ! docker node demote <old node>  @pin_service:17
+#     ! docker node rm --force <old node>  @pin_service:19
 #   leave_old_cluster:
-#    1491   docker kill <container>  (of control-plane_host-3)
-#     349   mv etcd $RUN_DIR/...  (into before/, overwriting nothing)
-#     260   write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)
-#     988   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
+#       docker kill <container>  (of control-plane_host-3)  [if its Control Plane is running]  @kill_containers:5
+#       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
+#       write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)  @point_config_at_recovery_host:8
+#       etcdctl member remove <learner>  [rarely, if a failed join has left a learner]  @remove_stale_learner:7
 #   apply_new_address:  [rarely, if this host has moved]
-#    1316   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-3
+#       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-3  @set_service_address:10
 #   repoint_instances:  [rarely, if this host or the recovery host has moved]
-#    2068   write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)
-#    1344   docker stop <container>  (of that instance, if it is running)
+#       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @repoint_instance:8
+#       docker stop <container>  (of that instance, if it is running)  @restart_running_instance:6
 #   start_member:
-#    1505   docker service update --replicas 1 ... --mount-add <gate> control-plane_host-3  [rarely, if a rollback has scaled it down]
+#       docker service update --replicas 1 ... --mount-add <gate> control-plane_host-3  [rarely, if a rollback has scaled it down]  @start_returning_service:8
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
-#    2233   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)
-#    2184   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
-#   report_database_drift:
-#    1882   etcdctl put plan-recovery/repairs/<instance> ...
+#       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  @create_swarm_object:6
+#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @repin_database_services:10
+#   report_database_drift:  [rarely, if a backup is restored]
+#       etcdctl put plan-recovery/repairs/<instance> ...  @note_unknown_instances:11
 #   release_promotion_holds:  [if a database node has replicas]
-#    2295   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    2297   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    2300   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    2302   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#    2256   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    2282   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    2679   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    2681   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    2623   etcdctl user grant-role instance-<instance> ...
-#    2625   etcdctl del plan-recovery/quarantine/<instance>
-#    2139   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    2141   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2478   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    2332   etcdctl del plan-recovery/holds/<node>
-#    2558   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    2560   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    2269   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    2558   etcdctl put plan-recovery/quarantine/<instance> ...
-#    2560   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    2319 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#       etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]  @hold_node:9
+#       etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]  @hold_node:11
+#       etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]  @hold_node:14
+#       etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]  @hold_node:16
+#       docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]  @scale_instance:5
+#       docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)  @read_wal:10
+#       etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]  @note_missing_rows:4
+#       mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]  @set_aside_instance:12
+#       etcdctl user grant-role instance-<instance> ...  @readmit_instances:19
+#       etcdctl del plan-recovery/quarantine/<instance>  @readmit_instances:21
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]  @settle_hold:8
+#       etcdctl del plan-recovery/holds/<node>  @forget_hold:3
+#       etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]  @quarantine_instance:9
+#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]  @quarantine_instance:11
+#       docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]  @restart_instance:5
+#       psql SELECT pg_copy_logical_replication_slot(...)  (renames each Spock slot to plan_recovery_<subscriber>)  [if the database has other nodes]  @park_slots:9
+#       etcdctl del plan-recovery/promotions/<node>  @save_promotion:4
+#       etcdctl put plan-recovery/promotions/<node>  @save_promotion:7
+#       psql ALTER SYSTEM ... default_transaction_read_only  (on, until the new primary has its slots)  [rarely, if the replica has no copy of a slot yet]  @set_read_only:6
+#       etcdctl put plan-recovery/repairs/<instance> ...  @note_missing_rows:4
+#       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:9
+#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:11
+#     ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)  @hand_over_leader_key:6
+#       psql SELECT pg_create_logical_replication_slot(...)  [rarely, if the replica has no copy of a slot yet]  @open_promoted_node:15
+#       psql SELECT pg_current_xact_id()  (an empty transaction)  @move_subscription:8
+#     ! psql SELECT pg_replication_origin_advance(...)  (to the last commit that the subscriber shares with the new primary)  @move_subscription:13
+#       psql SELECT pg_copy_logical_replication_slot(...)  (gives a subscriber its slot back)  @resume_subscriber:16
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  @catch_up:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -88,6 +99,7 @@ declare PEER_URL='https://192.168.104.3:2380'
 readonly UNDO_SCRIPT='undo/undo-on-host-3.sh'
 declare NEXT='07-verify-on-host-1.sh, on host-1 (192.168.104.1)'
 readonly REJOIN_ADVICE='run on host-1: bash recover.sh --gone host-3; then on host-3: bash recover.sh'
+readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
 declare RECOVERY_API='http://192.168.104.1:3000'
@@ -121,7 +133,6 @@ declare -A PEER_URL_OF=(
   ['host-3']='https://192.168.104.3:2380'
 )
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -130,6 +141,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--swarm-token-file']='FILE'
 )
+readonly IRREVERSIBLE='etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it), if a database node has replicas; psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary), if a database node has replicas; on rarer paths, the changes that its header marks with "!".'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -180,6 +192,7 @@ apply() {
     step "6.1f Recreate the database services of ${HOST}" restore_database_services
   fi
   if [[ "${BACKUP_RECOVERY_ID}" == "${RECOVERY_ID}" ]]; then
+    # Rarely: a backup is restored
     step '6.1f Look for databases that were created or deleted after the backup' report_database_drift
   fi
   # When: a database node has replicas
@@ -265,7 +278,7 @@ point_config_at_recovery_host() {
 start_member() {
   begin_run
   open_gate
-  start_returning_service
+  start_returning_service "${RECOVERY_ID}"
   if [[ "${LAST_STATE}" != 'serving' ]]; then
     die 75 "${HOST} did not join: the state of its API is ${LAST_STATE}" \
       'make sure that every voting member is up, then run this script again for another attempt'
@@ -274,10 +287,27 @@ start_member() {
 
 # ---- functions
 
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
+
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
 }
 
 # Data is set aside by renaming, which is atomic only within one writable file system.
@@ -335,40 +365,7 @@ rewrite_file() {
   run sync -f -- "${path}"
 }
 
-# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
-set_aside() {
-  local name target attempt
-  for name in "$@"; do
-    if [[ ! -e "${name}" ]]; then continue; fi
-    target="${RUN_DIR}/before" attempt=0
-    while [[ -e "${target}/${name}" ]]; do
-      attempt=$((attempt + 1))
-      target="${RUN_DIR}/attempt-${attempt}"
-    done
-    run mkdir -p -- "${target}"
-    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
-    run mv -T -- "${name}" "${target}/${name}"
-  done
-}
-
-# Like set_aside, but leaves the entries in place.
-keep_copies() {
-  local name
-  run mkdir -p -- "${RUN_DIR}/before"
-  for name in "$@"; do
-    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then copy_atomically "${name}" "${RUN_DIR}/before/${name}"; fi
-  done
-}
-
-copy_atomically() {
-  local source="$1" target="$2"
-  run rm -rf -- "${RUN_DIR:?}/copying"
-  run cp -a -- "${source}" "${RUN_DIR}/copying"
-  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
-  run mv -T -- "${RUN_DIR}/copying" "${target}"
-}
-
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+# == lists.sh
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -387,6 +384,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -450,6 +449,8 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+# == options.sh
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -493,6 +494,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -506,7 +509,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -529,6 +534,44 @@ die() {
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
 }
+
+# == sql.sh
+
+# Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
+fill_sql() {
+  local sql variable value quote="'"
+  IFS= read -rd '' sql || true
+  for variable in "$@"; do
+    value="${variable#*=}"
+    value="${value//"${quote}"/"${quote}${quote}"}"
+    sql="${sql//":${quote}${variable%%=*}${quote}"/"${quote}${value}${quote}"}"
+  done
+  printf '%s' "${sql}"
+}
+
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -592,6 +635,8 @@ is_before() {
   now=$(get_uptime)
   ((now < deadline))
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -662,6 +707,30 @@ require_base_tools() {
   fi
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -686,7 +755,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -705,6 +774,13 @@ fill_in_variables() {
   done
   printf '%s\n' "${filled}"
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -810,9 +886,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -826,6 +902,55 @@ replace_former_addresses() {
   done
   sed -E "${program}"
 }
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_ENTRIES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
+
+# == api.sh
 
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
@@ -942,6 +1067,8 @@ require_api_certificates() {
   done
 }
 
+# == etcd-client.sh
+
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -1017,11 +1144,15 @@ get_stored_value() {
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
+# == etcd-server.sh
+
 # etcdctl has no exit status for this.
 is_login_denied() {
   local error="$1"
   [[ "${error}" == *'authentication failed'* ]]
 }
+
+# == members.sh
 
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
@@ -1137,6 +1268,15 @@ survey_non_members() {
   survey_servers "${outsiders[@]}"
 }
 
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: joined, machine-id
+
+# == credentials.sh
+
 # Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
 require_credentials() {
   local directory="$1" fix="$2"
@@ -1161,16 +1301,26 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -1184,6 +1334,8 @@ require_machine_id() {
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
+
+# == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -1254,15 +1406,17 @@ probe_replicas() {
     | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
 } 2>/dev/null
 
+# == swarm/gate.sh
+
 # Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
 # the container needs the gate as a bind mount. Labels keep the settings that release_service restores.
-hold_service() {
-  local service="$1" data_dir="$2"
-  local gate="${data_dir}/plan-recovery/joined/${RECOVERY_ID}"
+gate_service() {
+  local service="$1" data_dir="$2" recovery_id="$3"
+  local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
   local settings saved_delay delay mode limits limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  settings=$(get_settings_before_hold "${service}")
+  settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
   IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
@@ -1275,19 +1429,8 @@ hold_service() {
     "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
-# Prints the settings that a hold changes, separated by semicolons: the restart delay that an earlier hold has saved,
-# the current one, the etcd mode, and OPTION=VALUE for each limit. A held task fails until the gate opens, and under
-# those limits Swarm would give up on it.
-get_settings_before_hold() {
-  local service="$1"
-  get_service_spec "${service}" '[
-    .Labels["plan.recovery.env"] // "",
-    ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
-    ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
-    (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
-      "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-      "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))] | join(";")'
-}
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
 
 # Reads paths inside a container, and prints where its mounts put them on this host.
 map_container_paths() {
@@ -1297,6 +1440,8 @@ map_container_paths() {
     | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
 }
 
+# == swarm/new-address.sh
+
 apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
 
 # The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
@@ -1304,13 +1449,8 @@ set_service_address() {
   local host="$1" service="$2"
   local settings setting
   local -a changes=()
-  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
-    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
-      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
-        | from_entries) as $old
-      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
-      | .PGEDGE_PEER_ADDRESSES //= [$address]
-      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' | jq_readdress_environment -Rnr \
+    --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}")
   if [[ -z "${settings}" ]]; then return 0; fi
   for setting in ${settings}; do changes+=(--env-add "${setting}"); done
   # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
@@ -1328,7 +1468,7 @@ has_stale_swarm_address() {
       || return 1
     if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
   fi
-  is_ip_address "${address}" && ! has_address "${address}"
+  is_ip_address "${address}" && ! is_own_address "${address}"
 } 2>/dev/null
 
 leave_swarm() {
@@ -1350,6 +1490,8 @@ admit_moved_hosts() { cat; }
 
 # Its certificate has only its name on that network.
 renew_instance_certificate() { :; }
+
+# == swarm/placement.sh
 
 # Prints the node ID in a service's constraints, or nothing.
 get_pinned_node() {
@@ -1379,6 +1521,10 @@ pin_service() {
     run docker_once node rm --force "${old_node}" || true
   fi
 }
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {
@@ -1420,6 +1566,8 @@ probe_service_existence() {
     echo "${if_absent}"
   fi
 }
+
+# == swarm/service.sh
 
 require_service_manager() { require_commands 'docker'; }
 
@@ -1493,17 +1641,19 @@ kill_containers() {
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
 }
 
-# Stops a returning host's Control Plane once its gate is closed. This needs no manager: see hold_service.
+# Stops a returning host's Control Plane once its gate is closed. This needs no manager: see gate_service.
+# When: its Control Plane is running
 stop_returning_service() { kill_containers; }
 
 # Starts a returning host's Control Plane once its gate is open, and waits until its API answers.
 start_returning_service() {
+  local recovery_id="$1"
   local replicas
-  # Swarm starts a held service by itself, but a rollback may have scaled it down.
+  # Swarm starts a gated service by itself, but a rollback may have scaled it down.
   replicas=$(probe_replicas "${SERVICE}")
   # Rarely: a rollback has scaled it down
   # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
-  if [[ "${replicas}" == 0 ]]; then hold_service "${SERVICE}" "${DATA_DIR}"; fi
+  if [[ "${replicas}" == 0 ]]; then gate_service "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
   if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
@@ -1537,12 +1687,108 @@ probe_returning_service() {
   if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
 }
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
+# == swarm/readdress-environment.jq
+
+# Reads a Control Plane's NAME=VALUE lines, and prints those that change when it moves from $former to $address.
+jq_readdress_environment() {
+  jq '
+    ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+      | from_entries) as $old
+    | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+    | .PGEDGE_PEER_ADDRESSES //= [$address]
+    | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"' "$@"
+}
+
+# == swarm/settings-before-gate.jq
+
+# Reads a service, and prints the settings that gating changes, separated by semicolons: the restart delay that an
+# earlier gate has saved, the current one, the etcd mode, and OPTION=VALUE for each limit. A gated task fails until the
+# gate opens, and under those limits Swarm would give up on it.
+jq_settings_before_gate() {
+  jq '
+    .[0].Spec | [
+      .Labels["plan.recovery.env"] // "",
+      ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
+      ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
+      (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+        "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+        "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))
+    ] | join(";")' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, copying, id
+# State in plan-recovery/, on disk or in etcd: joined
+
+# == progress.sh
+# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
+# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+
+# Prints the state of the recovery in a directory: how it was given up, or else its stage.
+#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
+#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
+#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Only the recovery host has the file `source`.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}")
+  is_one_of "${state}" "$@"
+}
+
+is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -1554,15 +1800,13 @@ set_marker() {
   run sync -- "${RUN_DIR}"
 }
 
-is_abandoned() { has_marker undone || has_marker superseded; }
-
 exit_already_done() {
   info "Already done. Next: ${NEXT}"
   exit 0
 }
 
 require_no_partial_rollback() {
-  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
+  if is_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
   fi
 }
@@ -1586,7 +1830,7 @@ begin_run() {
   run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
 
-# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
+# The gate is a directory that exists only on hosts whose data belongs to this recovery. A gated service cannot start
 # without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
 is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
@@ -1634,6 +1878,98 @@ require_matching_incident() {
   fi
 }
 
+# == set-aside.sh
+# A recovery deletes no data. What it replaces goes to RUN_DIR/before, from where a rollback puts it back.
+
+# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
+    run mv -T -- "${name}" "${target}/${name}"
+  done
+}
+
+# Like set_aside, but leaves the entries in place.
+keep_copies() {
+  local name
+  run mkdir -p -- "${RUN_DIR}/before"
+  for name in "$@"; do
+    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then copy_atomically "${name}" "${RUN_DIR}/before/${name}"; fi
+  done
+}
+
+copy_atomically() {
+  local source="$1" target="$2"
+  run rm -rf -- "${RUN_DIR:?}/copying"
+  run cp -a -- "${source}" "${RUN_DIR}/copying"
+  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
+  run mv -T -- "${RUN_DIR}/copying" "${target}"
+}
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# == files.sh
+# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
+# host's archive.
+
+# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
+# snapshots and archives of earlier releases have none.
+get_recorded() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# == share.sh
+# Backups may be on a network share, which the outage that took the servers can take too.
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# Sets: DOCKER_INFO, SWARM_MANAGER, SWARM_MEMBERSHIP, SWARM_NODE, SWARM_SETTINGS, SWARM_TOKEN
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == membership.sh
+
 # Finds out whether this machine is in the recovery host's Swarm, and sets SWARM_MEMBERSHIP to member, foreign or
 # none. If it has to join, this also reads the join token for the given role.
 assess_swarm_membership() {
@@ -1658,6 +1994,7 @@ assess_swarm_membership() {
 probe_swarm_membership() {
   local node_state manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
+  printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm, because asking can take 20 s
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   manager=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
   known_managers=$(get_docker_info '.Swarm.RemoteManagers[]?.NodeID')
@@ -1681,17 +2018,19 @@ is_only_manager() {
 }
 
 has_foreign_swarm_certificate() {
-  local docker_root own_id remote_id
+  local docker_root own_id port remote_id
   docker_root=$(get_docker_info .DockerRootDir)
   own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
-  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER}" </dev/null | get_swarm_id) || true
+  port=$(get_swarm_settings | jq '.managerPort // 2377')
+  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER%:*}:${port}" </dev/null | get_swarm_id) \
+    || true
   [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
 } 2>/dev/null
 
 get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# Given Docker's whole join command, it also takes SWARM_MANAGER from it: the Swarm may use another network than etcd.
+# Given Docker's whole join command, it also takes SWARM_MANAGER from it: the Swarm may use another network or port.
 require_swarm_token() {
   local role="$1"
   local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
@@ -1710,18 +2049,18 @@ require_swarm_token() {
       "${how}; then add --swarm-token-file FILE here, or - to paste it"
   fi
   SWARM_TOKEN="${BASH_REMATCH[1]}"
-  SWARM_MANAGER="${BASH_REMATCH[3]:-${RECOVERY_MANAGER}}"
+  SWARM_MANAGER="${BASH_REMATCH[3]}"
 }
 
 # This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
 join_swarm() {
-  local address='' # Docker then advertises the address from which it reaches the manager
-  if [[ "${SWARM_MANAGER}" == "${RECOVERY_MANAGER}" ]]; then
-    address=$(get_advertise_address)
+  local error
+  DOCKER_INFO=$(<"${SCRATCH}/docker-info")
+  load_swarm_settings
+  if [[ -z "${SWARM_MANAGER}" ]]; then
+    SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
   fi
-  jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
-    '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
-    <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
+  build_join_request >"${SCRATCH}/swarm-join"
   # Rarely: this machine is in another Swarm, or has moved
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
     resign_as_manager
@@ -1730,10 +2069,28 @@ join_swarm() {
   # Change: POST http://docker/swarm/join (on Docker's socket)
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
-  if [[ -s "${SCRATCH}/output" ]]; then
-    die 75 "could not join the Swarm at ${SWARM_MANAGER}: $(<"${SCRATCH}/output")" \
-      'check the token and ports 2377 and 7946, or run docker swarm join yourself; then run this script again'
+  error=$(<"${SCRATCH}/output")
+  if [[ -z "${error}" ]]; then return; fi
+  # Docker reports an error after 20 s, but keeps trying. After a refusal, it is in no Swarm.
+  poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
+  if [[ "${LAST_STATE}" != member* ]]; then
+    die 75 "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
+      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again"
   fi
+}
+
+# A new machine listens on the same port as the manager.
+build_join_request() {
+  local address='' listen_address port data_path_address
+  # Without an address, Docker advertises the one from which it reaches the manager.
+  if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
+  port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
+  listen_address=$(get_kept_address listenAddress)
+  listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
+  data_path_address=$(get_kept_address dataPathAddress)
+  jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
+    --arg remote "${SWARM_MANAGER}" '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data,
+      RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
 }
 
 # A machine that has moved may have become a manager next to the recovery host again, and its quorum would miss it.
@@ -1781,6 +2138,8 @@ probe_recovery_node() {
   docker_once node inspect "${node}" | jq -ner 'input[0].Status.State | strings' || echo unknown
 } 2>/dev/null
 
+# == revival.sh
+
 # Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
 # address from which it reaches a server.
 get_advertise_address() {
@@ -1791,7 +2150,7 @@ get_advertise_address() {
       if [[ "${address}" == "${ADDRESS}" ]]; then
         echo "${ip_address}"
       else
-        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+        get_source_address "${ip_address}"
       fi
       return
     done
@@ -1799,10 +2158,114 @@ get_advertise_address() {
   die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
 }
 
+# Prints the address from which this machine reaches another.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == settings.sh
+# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+
+# Prints the settings that Docker knows now, as JSON.
+get_swarm_settings() {
+  local docker_root state
+  docker_root=$(get_docker_info .DockerRootDir)
+  state=$(jq -c objects "${docker_root}/swarm/docker-state.json" 2>/dev/null) || state=''
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# Sets SWARM_SETTINGS. From the least to the most trusted, they come from this host's newest archive, the backup that is
+# being restored, the Swarm that this recovery has left, and Docker.
+load_swarm_settings() {
+  SWARM_SETTINGS=$(
+    {
+      get_archived_swarm_settings
+      get_recorded .swarm
+      cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings" 2>/dev/null || true
+      get_swarm_settings
+    } | jq -sc add
+  )
+}
+
+get_archived_swarm_settings() {
+  local archive
+  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  archive=$(list_archives | sed -n 1p)
+  if [[ -z "${archive}" ]]; then return 0; fi
+  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
+} 2>/dev/null
+
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# Prints one of the addresses in the settings, unless it belongs to a lost machine or a former network.
+get_kept_address() {
+  local name="$1"
+  local address
+  address=$(get_swarm_setting ".${name}")
+  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
+    echo "${address}"
+  fi
+}
+
+join_host_port() {
+  local address="$1" port="$2"
+  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
+}
+
+# == swarm-settings.jq
+
+# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
+# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+jq_swarm_settings() {
+  jq '
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in $RUN_DIR: from-backup
+# State in plan-recovery/, on disk or in etcd: repairs, repointing
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
 list_databases() { get_databases | jq -r '.[].id'; }
+
+get_database() {
+  local database="$1"
+  api_query "/v1/databases/${database}" -c 'select(.spec)'
+}
 
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
 # They include private keys.
@@ -1830,17 +2293,10 @@ get_database_tasks() {
   api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
-# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
-# only the task history tells them apart. An update starts every instance again.
+# Prints the instances that an operator stopped through the API.
 list_stopped_instances() {
   local database="$1"
-  get_database_tasks "${database}" | jq -nr '
-    reduce (input[] | select(.status == "completed")) as $task ([];
-      if $task.type == "stop_instance" then . + [$task.instance_id]
-      elif $task.type == "start_instance" then . - [$task.instance_id]
-      elif $task.type | IN("create", "update") then []
-      else . end)
-    | unique[]'
+  get_database_tasks "${database}" | jq_list_stopped_instances -nr
 }
 
 die_unreadable() {
@@ -1848,12 +2304,40 @@ die_unreadable() {
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
 
+# == baseline.sh
+# Compares the nodes of a database with what they were. Replication sets and sequences belong to each node, and are lost
+# with its disk, so every backup records them in etcd as the database's baseline.
+
+# Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
+get_profiles() {
+  local database="$1" database_file="$2"
+  local name instances instance sql database_resources
+  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
+  database_resources=$(get_database_resources "${database}") || return
+  name=$(jq -r .spec.database_name "${database_file}")
+  instances=$(jq -r '.instances[]?.id' "${database_file}")
+  sql=$(sql_node_profile)
+  ( # so that it waits for no other job
+    for instance in ${instances}; do
+      ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/profile.${instance}" &
+    done
+    wait
+  )
+  for instance in ${instances}; do
+    jq -c --arg instance "${instance}" 'values | {(.node): (. + {$instance})}' "${SCRATCH}/profile.${instance}"
+  done | jq -sc 'add // {}'
+}
+
+# == drift.sh
+# After a restore from a backup, finds the databases that were created or deleted since. Deletes nothing.
+
 # Prints the databases that are deployed but unknown to the Control Plane.
 list_unknown_databases() {
   local known deployed
   known=$(list_databases) || return
   deployed=$(list_deployed_databases) || return
-  jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
+  jq -nr --rawfile known <(printf '%s' "${known}") --rawfile deployed <(printf '%s' "${deployed}") \
+    '$deployed / "\n" - $known / "\n" - [""] | unique[]'
 }
 
 # Prints the database of each instance on this host. A scope is DATABASE:NODE.
@@ -1873,8 +2357,8 @@ list_local_instances() {
 note_unknown_instances() {
   local instances unknown scope instance note
   instances=$(get_instances)
-  unknown=$(list_local_instances | jq -Rr --argjson known "${instances}" '(. / " ") as [$scope, $id]
-    | select(IN($scope; $known[].scope) and (IN($id; $known[].id) | not))')
+  unknown=$(list_local_instances | jq -Rr --slurpfile known <(printf '%s' "${instances}") '
+    (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))')
   if [[ -z "${unknown}" ]]; then return 0; fi
   while read -r scope instance; do
     note="${instance} on ${HOST} is not in the backup, and may have been the primary of ${scope}: keep a copy of its \
@@ -1917,6 +2401,9 @@ Verification will show the remedy"
   fi
 }
 
+# == patroni.sh
+# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
+
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
@@ -1944,23 +2431,15 @@ get_keys_below() {
 #   leader      the name in Patroni's leader key, or null
 #   timeline    the highest that Patroni knows of
 #   position    the last WAL position that a primary published
+#   is_paused, is_strictly_synchronous   Patroni's settings
+#   synchronous   with synchronous_mode, the instances that have every acknowledged commit
 #   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
 get_replicated_nodes() {
   local instances keys hold
   hold=$(get_hold_name)
   instances=$(get_instances) || return
   keys=$(get_keys_below /patroni/) || return
-  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
-    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
-      | {$scope, $id, timeline: .value.timeline?}] as $members
-    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
-      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
-    | ($members | map(select(.scope == $scope))) as $registered
-    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
-      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
-      position: ($keys["\($scope)/status"].optime? // null),
-      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
-    <<<"${instances} ${keys}"
+  jq_list_replicated_nodes -nc --arg hold "${hold}" <<<"${instances} ${keys}"
 }
 
 # Prints the directory that holds an instance's pgdata/ on its host.
@@ -1971,43 +2450,15 @@ get_instance_directory() {
 
 get_hold_name() { echo plan-recovery-hold; }
 
-# Prints SQL that returns the state of an instance:
-#   is_primary, timeline, position   where it is in its WAL
-#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
-#   is_replaying it has WAL left to apply, so it may hold more than it shows
-#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
-#   replicas     the instances that stream from it
-get_state_query() {
-  echo "WITH xids AS (
-      SELECT n, (n % 4294967296)::text AS id
-      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-        generate_series(next - 100000, next - 1) AS n
-      WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
-    commits AS (
-      SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
-    latest AS (
-      (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
-    SELECT jsonb_build_object(
-      'is_primary', NOT pg_is_in_recovery(),
-      'timeline', timeline,
-      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
-      'history', encode(sha256(pg_read_binary_file(
-        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
-      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
-        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
-      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
-      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
-      'has_spock', EXISTS (SELECT FROM pg_extension WHERE extname = 'spock'),
-      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
-    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline"
-}
+# == postgres.sh
+# Asks a Postgres instance what it holds.
 
-# Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
+# Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local answer error_file="${SCRATCH}/error.${instance}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
-    && jq -nc input <<<"${answer}" 2>/dev/null; then
+    && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
     return 0
   fi
   debug "could not query ${instance}: $(<"${error_file}")"
@@ -2017,7 +2468,7 @@ ask_instance() {
 get_instance_state() {
   local database="$1" instance="$2" database_name="$3"
   local sql
-  sql=$(get_state_query)
+  sql=$(sql_instance_state)
   ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
 }
 
@@ -2025,14 +2476,36 @@ get_instance_state() {
 # Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
 probe_commits() {
   local database="$1" instance="$2" commits="$3"
+  local sql
   if [[ "${commits}" == 'null' ]]; then
     echo null
     return
   fi
-  ask_instance "${database}" "${instance}" postgres "SELECT to_jsonb(bool_and(
-      extract(epoch FROM pg_xact_commit_timestamp(key::xid))::text IS NOT DISTINCT FROM value))
-    FROM jsonb_each_text('${commits}')"
+  sql=$(sql_has_commits commits="${commits}")
+  ask_instance "${database}" "${instance}" postgres "${sql}"
 }
+
+# Waits until a subscriber has applied all that a provider has committed so far, or fails. `from` and `to` are their primaries.
+catch_up() {
+  local database="$1" database_name="$2" provider="$3" from="$4" to="$5"
+  local sql position
+  sql=$(sql_sync_event)
+  # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data)
+  position=$(ask_instance "${database}" "${from}" "${database_name}" "${sql}")
+  [[ "${position}" != 'null' ]] && poll_until "${DEADLINE_FRESH}" "${to} to catch up with ${provider}" true \
+    probe_received "${database}" "${to}" "${database_name}" "${provider}" "${position}"
+}
+
+probe_received() {
+  local database="$1" instance="$2" database_name="$3" provider="$4" position="$5"
+  local sql
+  sql=$(sql_progress)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+    | jq --arg provider "${provider}" --argjson position "${position}" '.[$provider].lsn >= $position'
+}
+
+# == relocation.sh
+# What a host needs when it, or the recovery host, has a new address.
 
 # Another host may have moved to this address, or have been added at it.
 require_free_address() {
@@ -2073,6 +2546,9 @@ repoint_instance() {
   restart_running_instance "${directory##*/}"
   run rm -- "${marker}"
 }
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
 
 # Prints the services of all databases as a JSON array, or nothing if there are none.
 get_database_services() {
@@ -2127,11 +2603,7 @@ run_beside_instance() (
   local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
-    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
-      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
-        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
-      .ContainerSpec.Image') || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
   mapfile -t options <<<"${option_lines}"
 
   exec {lock}>"${SCRATCH}/${service}.lock"
@@ -2142,7 +2614,7 @@ run_beside_instance() (
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" || status=$?
+    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
 )
@@ -2153,6 +2625,10 @@ probe_service_task() {
   state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
   echo "${state%% *}"
 }
+
+# == swarm/database-services.sh
+# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
+# but cannot deploy them again by itself: every update needs a running primary.
 
 # Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
 # hold up the others or the recovery, so it only causes a warning here, and fails verification later.
@@ -2195,34 +2671,12 @@ restore_database() {
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker_retry network ls --format '{{.Name}}')
   services=$(get_service_names)
-  requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
+  requests=$(jq_build_swarm_requests -r --argjson nodes "${nodes}" --arg stopped "${stopped}" \
+    --rawfile networks <(printf '%s' "${networks}") --rawfile services <(printf '%s' "${services}") <<<"${resources}")
   if [[ -z "${requests}" ]]; then return 0; fi
   while read -r kind name body; do
     create_swarm_object "${kind}" "${name}" <<<"${body}"
   done <<<"${requests}"
-}
-
-# Reads a database's resources, and prints KIND NAME BODY for each missing network and service. A network keeps
-# its subnet, which pg_hba.conf depends on. A service gets its host's new node id and the network's name.
-build_swarm_requests() {
-  local nodes="$1" networks="$2" services="$3" stopped="$4"
-  jq -r --argjson nodes "${nodes}" --arg networks "${networks}" --arg services "${services}" \
-    --arg stopped "${stopped}" '
-    def listed($lines): IN($lines / "\n" | .[]);
-
-    [.["swarm.network"][]? | select(.network_id != "")] as $stored
-    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
-    | ($stored[] | select(.name | listed($networks) | not)
-        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
-          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
-        | "network \(.Name) \(tojson)"),
-      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
-        | select(.Name and (.Name | listed($services) | not))
-        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
-        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
-        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
-        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
-        | "service \(.Name) \(tojson)")'
 }
 
 # Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
@@ -2240,6 +2694,9 @@ create_swarm_object() {
     *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
   esac
 }
+
+# == swarm/instance-control.sh
+# Stops and starts the Postgres instances of a Swarm cluster, and reads the WAL of a stopped one.
 
 # Prints the host on which a script can restart an instance.
 get_controlling_host() { echo "${RECOVERY_HOST}"; }
@@ -2283,6 +2740,265 @@ read_wal() {
   docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
     --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
 }
+
+# == has-commits.sql
+
+# Whether this instance has all the commits of another, given as {XID: TIME}. Some of Spock's own commits lose their time
+# when they are replayed, so those only need to be committed. Ids wrap around, so each is counted back from the next.
+sql_has_commits() {
+  fill_sql "$@" <<'SQL'
+    SELECT to_jsonb(bool_and(CASE
+        WHEN time IS NOT NULL THEN time::text = value
+        WHEN age BETWEEN 1 AND least(2147483647, next - 3) THEN
+          pg_xact_status((next - age)::text::xid8) IS NOT DISTINCT FROM 'committed'
+        ELSE false END))
+    FROM jsonb_each_text(:'commits'), extract(epoch FROM pg_xact_commit_timestamp(key::xid)) AS time,
+      CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next, mod(next - key::bigint, 4294967296) AS age
+SQL
+}
+
+# == instance-state.sql
+
+# The state of an instance:
+#   is_primary, timeline, position   where it is in its WAL
+#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
+#   is_replaying it has WAL left to apply, so it may hold more than it shows
+#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
+#   replicas     the instances that stream from it
+#   slots        the number of its logical replication slots
+sql_instance_state() {
+  cat <<'SQL'
+    WITH xids AS (
+        SELECT n, (n % 4294967296)::text AS id
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(next - 100000, next - 1) AS n
+        WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
+      commits AS (
+        SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
+      latest AS (
+        (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
+    SELECT jsonb_build_object(
+      'is_primary', NOT pg_is_in_recovery(),
+      'timeline', timeline,
+      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+      'history', encode(sha256(pg_read_binary_file(
+        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
+      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
+        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
+      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
+      'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
+      'has_spock', to_regclass('spock.subscription') IS NOT NULL,
+      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
+    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline
+SQL
+}
+
+# == list-replicated-nodes.jq
+
+# Reads the instances and Patroni's keys, and prints the nodes for get_replicated_nodes.
+jq_list_replicated_nodes() {
+  jq '
+    input as $instances | input as $keys
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | $keys["\($scope)/config"] as $config
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      is_paused: ($config.pause == true),
+      is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
+      synchronous: (if $config.synchronous_mode | IN(null, false, "off") then null
+        else $keys["\($scope)/sync"] | "\(.leader // ""),\(.sync_standby // "")" / "," end),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' "$@"
+}
+
+# == list-stopped-instances.jq
+
+# Reads a database's tasks, oldest first, and prints the instances that were stopped and not started again. A crashed
+# instance has the same state, so only this history tells them apart. An update or an upgrade starts every instance.
+jq_list_stopped_instances() {
+  jq '
+    reduce (input[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update", "upgrade") then []
+      else . end)
+    | unique[]' "$@"
+}
+
+# == node-profile.sql
+
+# What a Spock node keeps for itself, so that no other node can be relied on to have the same. A replica returns nothing.
+#   system          identifies its Postgres cluster. A copied node has a new one, and a restored node keeps it
+#   source          the node that it was copied from, if that is still subscribed to
+#   sets            {SET: [insert, update, delete, truncate]}
+#   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
+#   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
+#   views           [{name, is_populated}] of the materialized views, in the order of their creation
+sql_node_profile() {
+  cat <<'SQL'
+    DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
+    BEGIN
+      -- pg_sequences does not show where a sequence will begin that has not been used yet.
+      FOR sequence IN
+        SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery()
+      LOOP
+        EXECUTE format('SELECT to_jsonb(s) FROM (SELECT tableoid AS id, * FROM %s) s', sequence) INTO state;
+        states := states || state;
+      END LOOP;
+      PERFORM set_config('plan.sequences', to_jsonb(states)::text, false);
+    END $$;
+    WITH relations AS (
+        SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
+        FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+        WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
+          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake')),
+      memberships AS (
+        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+          'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) GROUP BY 1),
+      consumers AS (
+        SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
+        FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
+        UNION ALL
+        SELECT objid, refobjid, refobjsubid, '' FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'),
+      sequences AS (
+        SELECT DISTINCT ON (s.oid) s.name, expression, jsonb_build_object(
+          'definition', format('INCREMENT %s MINVALUE %s MAXVALUE %s START %s', seqincrement, seqmin, seqmax, seqstart),
+          'increment', seqincrement::text, 'next', (last_value + seqincrement * is_called::int)::text,
+          'is_called', is_called, 'table', t.name, 'column', quote_ident(attname),
+          'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p') AS entry
+        FROM jsonb_to_recordset(current_setting('plan.sequences')::jsonb)
+          AS (id oid, last_value numeric, is_called boolean)
+        JOIN pg_sequence ON seqrelid = id
+        JOIN relations s ON s.oid = id
+        LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition
+          JOIN pg_attribute ON attrelid = relation AND attnum = number
+            AND atttypid = ANY ('{int2,int4,int8,numeric}'::regtype[])) ON sequence = s.oid
+        ORDER BY s.oid, t.oid),
+      subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
+      copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)
+    SELECT jsonb_build_object(
+      'node', (SELECT node_name FROM spock.local_node JOIN spock.node USING (node_id)),
+      'system', (SELECT system_identifier::text FROM pg_control_system()),
+      'source', (SELECT min(node_name::text) FROM copies WHERE sync_kind = 'f'),
+      'sets', (SELECT jsonb_object_agg(set_name,
+        ARRAY[replicate_insert, replicate_update, replicate_delete, replicate_truncate]) FROM spock.replication_set),
+      'tables', (SELECT coalesce(jsonb_object_agg(name, coalesce(sets, '[]')), '{}')
+        FROM relations LEFT JOIN memberships USING (oid) WHERE relkind IN ('r', 'p')),
+      'parents', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relkind = 'p'),
+      'partitions', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relispartition),
+      'subscriptions', (SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object('name', sub_name,
+        'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
+      'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
+        WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+      'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+      'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
+        WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
+      'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
+        WHERE relkind = 'm' ORDER BY oid),
+      'extensions', ARRAY(SELECT quote_ident(extname) FROM pg_extension),
+      'has_large_objects', EXISTS (SELECT FROM pg_largeobject_metadata))
+    WHERE NOT pg_is_in_recovery()
+SQL
+}
+
+# == progress.sql
+
+# What a node has received from each provider, as {PROVIDER: {...}}:
+#   slot           its slot on the provider
+#   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
+#                  it, so on a replica and after a crash it is too low until the next change arrives
+#   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
+#   committed_at   the last commit according to spock.progress, which can miss the final second
+#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
+#   received_until the same, or else a time by which it has received everything
+sql_progress() {
+  cat <<'SQL'
+    WITH applied AS (
+        SELECT c.roident, max(c.timestamp) AS at
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(greatest(next - 100000, 3), next) AS id,
+          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+        WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
+    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
+      'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
+      'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
+      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
+      'received_until', coalesce(extract(epoch FROM coalesce(a.at,
+        greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
+    FROM spock.subscription s
+    JOIN spock.node n ON n.node_id = s.sub_origin
+    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
+    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
+    LEFT JOIN applied a ON a.roident = n.node_id
+SQL
+}
+
+# == swarm/build-swarm-requests.jq
+
+# Reads a database's resources, and prints KIND NAME BODY for each network and service that is not in the lines of
+# $networks and $services. A network keeps its subnet, which pg_hba.conf depends on. A service gets its host's new
+# node id from $nodes and the network's name, and no replica if its instance is in the lines of $stopped.
+jq_build_swarm_requests() {
+  jq '
+    def listed($lines): IN($lines / "\n" | .[]);
+
+    [.["swarm.network"][]? | select(.network_id != "")] as $stored
+    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
+    | ($stored[] | select(.name | listed($networks) | not)
+        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
+          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
+        | "network \(.Name) \(tojson)"),
+      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
+        | select(.Name and (.Name | listed($services) | not))
+        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
+        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
+        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
+        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
+        | "service \(.Name) \(tojson)")' "$@"
+}
+
+# == swarm/list-query-options.jq
+
+# Reads an instance's service, and prints the arguments for another one on the same node, with its networks, its
+# certificates and its image.
+jq_list_query_options() {
+  jq '
+    .[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image' "$@"
+}
+
+# == sync-event.sql
+
+# Sends a message to every subscriber, and returns its position. It holds no user data.
+# Writes: a message in the WAL
+sql_sync_event() {
+  cat <<'SQL'
+    SELECT spock.sync_event() - '0/0'
+SQL
+}
+
+# ==== 11. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
+# itself has shown which one has the most commits.
+#
+# Sets: HELD_NODES, KEY_ROOT, RESUMED
+# State in plan-recovery/, on disk or in etcd: holds, log, promotions, quarantine, repairs, stopped
+
+# == promotion-hold.sh
+# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+#
+# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
+# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
 # Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
 hold_node() {
@@ -2355,13 +3071,21 @@ get_held_node() {
     'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
 }
 
+# == promotion.sh
+# Ends a promotion hold by making the most advanced instance the primary.
+
 # Readmits this host's instances, and releases every hold that can be released now. Explains the others.
 release_promotion_holds() {
-  local scopes scope verdict outcome deadline
   HELD_NODES=()
   # Rarely: a rollback has stopped instances
   resume_stopped_instances
   readmit_instances
+  release_holds
+  finish_promotions
+}
+
+release_holds() {
+  local scopes scope verdict outcome deadline
   scopes=$(list_recorded_holds)
   if [[ -z "${scopes}" ]]; then return 0; fi
   KEY_ROOT=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable # saves a login for each later read
@@ -2381,6 +3105,8 @@ release_promotion_holds() {
 
 # Prints the held node with one of these outcomes:
 #   released     it is no longer held, or no longer exists
+#   lost         the disks of all its instances are lost for good
+#   paused       its Patroni is in maintenance mode
 #   starting     the instances in `missing` should answer soon
 #   absent       those in `missing` are not running
 #   diverged     no instance has the commits of all the others; `outdated` lists those that `winner` lacks
@@ -2415,31 +3141,10 @@ survey_instances() {
     | jq -nc --argjson node "${node}" '$node.instances[] | . + input | if .state.is_replaying then .state = null else . end'
 }
 
-# Reads the surveyed instances, and adds them to the node: `answered`, most advanced first, and `silent`. If it has to
-# wait for some, it sets the outcome and `missing`. It does not wait for an instance that is not running if:
-#   its disk is lost for good
-#   the operator has named the database or an instance in --promote
-#   it is fenced, etcd was current, and a surviving instance has all that the primary had published
 find_missing_instances() {
   local node="$1"
-  jq -sc --argjson node "${node}" --arg gone "${GONE_HOSTS},${OPTIONS[--also]:-}" \
-    --arg named "${OPTIONS[--promote]:-}" '
-    def is_named: IN($named / "," | .[]);
-    def is_fenced: IN(.host; $node.fenced[]);
-
-    (map(select(.state)) | sort_by(.state | [.timeline, .position]) | reverse) as $answered
-    | ($answered | map(.id | select(is_named))[0]) as $chosen
-    | any($node.database, .[].id; is_named) as $is_forced
-    | ($node.position and any($answered[]; (is_fenced | not) and .state.position >= $node.position)) as $is_failover
-    | (. - $answered) as $silent
-    | ($silent | map(select(.is_expected and $chosen == null))) as $starting
-    | ($silent | map(select(.is_expected or $is_forced or IN(.host; $gone / "," | .[]) | not))) as $absent
-    | $node + {$answered, $silent, $chosen}
-    + if any($absent[]; is_fenced | not) then {outcome: "absent", missing: $absent}
-      elif $starting != [] then {outcome: "starting", missing: $starting}
-      elif $answered == [] then {outcome: "absent", missing: $silent}
-      elif $absent != [] and ($is_failover | not) then {outcome: "absent", missing: $absent}
-      else {} end'
+  jq_find_missing_instances -sc --argjson node "${node}" --arg gone "${GONE_HOSTS},${OPTIONS[--also]:-}" \
+    --arg named "${OPTIONS[--promote]:-}"
 }
 
 # Finds the first instance that has the commits of all the others, or takes the one that the operator has named.
@@ -2449,10 +3154,7 @@ choose_winner() {
   candidates=$(jq -r '.chosen // .answered[].id' <<<"${node}")
   for candidate in ${candidates}; do
     outdated=$(list_instances_ahead_of "${node}" "${candidate}")
-    jq -c --arg id "${candidate}" --arg outdated "${outdated}" '.winner = (.answered[] | select(.id == $id))
-      | .outdated = [(.answered[] | select(IN(.id; $outdated / "\n" | .[]))), (.silent[] | select(.is_registered))]
-      | .left_out = .silent - .outdated
-      | .outcome = if .outdated == [] or .chosen then "promote" else "diverged" end' <<<"${node}"
+    jq_assess_candidate -c --arg id "${candidate}" --arg outdated "${outdated}" <<<"${node}"
   done | jq -sc 'first(.[] | select(.outcome == "promote")) // first'
 }
 
@@ -2481,7 +3183,11 @@ settle_hold() {
     return
   fi
   report_hold "${verdict}"
-  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${scope}" "${verdict}"; else HELD_NODES+=("${scope}"); fi
+  case "${outcome}" in
+    promote) promote_winner "${scope}" "${verdict}" ;;
+    lost) ;;
+    *) HELD_NODES+=("${scope}") ;;
+  esac
 }
 
 # Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
@@ -2506,9 +3212,20 @@ promote_winner() {
     HELD_NODES+=("${scope}")
     return
   fi
+  if ! park_slots "${scope}" "${winner}"; then
+    if ! is_listed "${winner}" "${OPTIONS[--promote]:-}"; then
+      warn "${winner} is not promoted, because its Spock slots could not be checked: plan-recovery/log says why. Run \
+bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${winner}"
+      HELD_NODES+=("${scope}")
+      return
+    fi
+    note_missing_rows "${scope%%:*}" "${winner}-unchecked" "the other nodes may have skipped rows of ${winner}"
+  fi
   instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
   hand_over_leader_key "${scope}" "${winner}"
+  # Before any replica is copied from it, and before the next node is waited for.
+  if is_read_only_until_promoted "${scope}"; then open_promoted_node "${scope}"; fi
   readmit_instances
 }
 
@@ -2516,36 +3233,15 @@ promote_winner() {
 report_hold() {
   local verdict="$1"
   local lines line
-  lines=$(jq -r --arg recovery_host "${RECOVERY_HOST}" '
-    def names: map("\(.id) on \(.host)") | join(", ");
-    def hosts: map(.host) | unique | join(",");
-    def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
-      + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
-    def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
-
-    if .outcome == "promote" then
-      "Promoting \(.winner | describe)",
-      (.left_out + .outdated | select(. != []) | "Data loss: \(describe_loss)")
-    elif .outcome == "diverged" then
-      "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
-      "  \(.answered[] | describe)",
-      "Choose one, for example: bash recover.sh --promote \(.winner.id)",
-      "  \(.outdated | describe_loss)"
-    elif .outcome == "starting" then
-      "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
-      "  Once it runs, run bash recover.sh on its host",
-      (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
-        "  \(.missing | describe_loss)")
-    else
-      "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
-      "  Start it, and run bash recover.sh on its host",
-      (.missing | map(select(.host != $recovery_host)) | select(. != [])
-        | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
-      (select(.missing != .silent or .answered != [])
-        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
-    end' <<<"${verdict}")
+  lines=$(jq_describe_hold -r --arg recovery_host "${RECOVERY_HOST}" <<<"${verdict}")
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }
+
+# == quarantine.sh
+# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
+#
+# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
+# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
 
 # The record says how much of the instance's WAL the primary is known to have: {timeline, position, history}.
 quarantine_instance() {
@@ -2598,7 +3294,7 @@ get_quarantined_instances() {
   local records
   records=$(get_keys_below plan-recovery/quarantine/) || return
   if [[ "${records}" == '{}' ]]; then return 0; fi
-  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+  { echo "${records}" && get_instances; } | jq -c '. as $records | input[] | $records[.id] as $record
     | select($record and $record.created_at == .created_at) | . + $record'
 }
 
@@ -2619,7 +3315,7 @@ for good, create the empty directory. Then run bash recover.sh again"
     fi
     verdict=$(probe_own_commits "${instance}" "${directory}")
     # Rarely: an instance has commits that its new primary lacks
-    if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}"; fi
+    if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}" "${verdict}"; fi
     # Change: etcdctl user grant-role instance-<instance> ...
     run etcdctl_timed user grant-role "instance-${id}" "instance-${id}"
     # Change: etcdctl del plan-recovery/quarantine/<instance>
@@ -2628,7 +3324,8 @@ for good, create the empty directory. Then run bash recover.sh again"
   done
 }
 
-# Prints none if the primary has every commit of a stopped instance, or else possible.
+# Prints none if the primary has every commit of a stopped instance, replicated if it lacks only some that came from other
+# Spock nodes, or else possible.
 probe_own_commits() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
@@ -2662,7 +3359,25 @@ probe_wal_tail() {
     read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${promoted_at}" \
       --rmgr Transaction || status=$?
   fi >/dev/null 2>&1
-  if ((status == 1)); then echo none; else echo possible; fi
+  if ((status == 1)); then
+    echo none
+  elif ((status == 0)) && has_only_replicated_commits "${instance}" "${directory}" "${timeline}" "${promoted_at}"; then
+    echo replicated
+  else
+    echo possible
+  fi
+}
+
+# A commit that was applied from elsewhere names its origin. In a database of one node, that cannot have been Spock.
+has_only_replicated_commits() {
+  local instance="$1" directory="$2" timeline="$3" start="$4"
+  local database records status=0
+  database=$(jq -r .database <<<"${instance}")
+  get_database "${database}" | jq -e '.spec.nodes[1]' >/dev/null || return
+  records=$(read_wal "${instance}" "${directory}" --timeline "${timeline}" --start "${start}" --rmgr Transaction \
+    2>/dev/null) || status=$?
+  ((status == 1)) && [[ -n "${records}" ]] \
+    && awk '/desc: (COMMIT|PREPARE)/ && !/; origin: node / { exit 1 }' <<<"${records}"
 }
 
 format_lsn() {
@@ -2670,19 +3385,33 @@ format_lsn() {
   printf '%X/%X\n' "$((position >> 32))" "$((position & 0xFFFFFFFF))"
 }
 
-# The note waits in etcd until verification on the recovery host lists it.
 set_aside_instance() {
-  local database="$1" instance="$2" directory="$3"
-  local target note
+  local database="$1" instance="$2" directory="$3" verdict="$4"
+  local target place
   target="${directory}/pgdata.set-aside-$(date +%s)"
-  note="${instance} may have had commits that its primary lacks: its data is in ${target} on ${HOST}"
-  # Change: etcdctl put plan-recovery/repairs/<instance> ...
-  run etcdctl_timed put "plan-recovery/repairs/${database}/${instance}" "${note}"
+  place="its data is in ${target} on ${HOST}"
+  if [[ "${verdict}" == 'replicated' ]]; then
+    # check_provider finds out whether the primary has received them again.
+    info "${instance} had applied some last changes of other nodes before its primary did: ${place}"
+  else
+    note_missing_rows "${database}" "${instance}" "${instance} may have had commits that its primary lacks: ${place}"
+  fi
   # Change: mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>
   run mv -T -- "${directory}/pgdata" "${target}"
   run sync -- "${directory}"
+}
+
+# The note waits in etcd until verification on the recovery host lists it.
+note_missing_rows() {
+  local database="$1" subject="$2" note="$3"
+  # Change: etcdctl put plan-recovery/repairs/<instance> ...
+  run etcdctl_timed put "plan-recovery/repairs/${database}/${subject}" "${note}"
   warn "${note}"
 }
+
+# == rollback.sh
+# The etcd data that a rollback puts back names the primaries from before the recovery. It has no quorum, so no hold
+# can be written to it. The instances that it could promote are stopped instead, until the old cluster runs again.
 
 # Once etcd runs again, holds the nodes whose instances a rollback has stopped, and then starts those.
 resume_stopped_instances() {
@@ -2699,6 +3428,560 @@ resume_stopped_instances() {
     run rm -- "${file}"
   done
 }
+
+# == slots.sh
+# Keeps a promotion from costing the other Spock nodes rows that are written after it.
+#
+# A subscriber may have received more of the old primary than the replica has. It would resume at that position, and skip
+# what the new primary writes before it. So the replica's slots are parked under other names, which keeps their WAL and
+# keeps subscribers out. Each gets its slot back once it has been checked, however much later its host returns.
+#
+# plan-recovery/promotions/NODE records what is left to do:
+#   read_only     the instances that accept no writes until they have all their slots
+#   is_promoted   the promotion has been seen
+#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots
+
+# Prepares an instance of a replicated database for its promotion. Fails if the instance does not answer.
+park_slots() {
+  local scope="$1" instance="$2"
+  local database="${scope%%:*}" name sql peers progress record
+  name=$(get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || return
+  if [[ -z "${name}" ]]; then return 0; fi
+  sql=$(sql_park_slots)
+  # When: the database has other nodes
+  # Change: psql SELECT pg_copy_logical_replication_slot(...) (renames each Spock slot to plan_recovery_<subscriber>)
+  peers=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  sql=$(sql_progress)
+  progress=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  if [[ "${peers}" == '{}' ]]; then return 0; fi
+  [[ "${peers}" != 'null' && "${progress}" != 'null' ]] || return
+  record=$(get_promotion "${scope}") || return
+  record=$(jq_record_promotion -nc --arg instance "${instance}" <<<"${record} ${peers} ${progress}")
+  save_promotion "${scope}" "${record}" || return
+  # Rarely: the replica has no copy of a slot yet
+  if is_read_only_until_promoted "${scope}"; then set_read_only "${database}" "${instance}" on; fi
+}
+
+get_promotion() {
+  local scope="$1"
+  local record
+  record=$(read_etcd get --print-value-only "plan-recovery/promotions/${scope}") || return
+  echo "${record:-null}"
+}
+
+save_promotion() {
+  local scope="$1" record="$2"
+  if jq -e '.is_promoted and .peers == {} and .read_only == []' <<<"${record}" >/dev/null; then
+    # Change: etcdctl del plan-recovery/promotions/<node>
+    run etcdctl_timed del "plan-recovery/promotions/${scope}"
+  else
+    # Change: etcdctl put plan-recovery/promotions/<node>
+    run etcdctl_timed put "plan-recovery/promotions/${scope}" <<<"${record}"
+  fi
+}
+
+is_read_only_until_promoted() {
+  local scope="$1"
+  get_promotion "${scope}" | jq -e '.read_only[0]' >/dev/null
+}
+
+# ALTER SYSTEM has to be the only statement of its query.
+set_read_only() {
+  local database="$1" instance="$2" value="$3"
+  local sql
+  if [[ "${value}" == 'on' ]]; then sql=$(sql_refuse_writes); else sql=$(sql_accept_writes); fi
+  # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary has its slots)
+  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null || return
+  sql=$(sql_reload_settings)
+  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null
+}
+
+# A slot can only be created on a primary, and misses whatever was written before. Leaves the node read-only if that fails.
+open_promoted_node() {
+  local scope="$1"
+  local database="${scope%%:*}" record name missing sql instances instance
+  record=$(get_promotion "${scope}")
+  if jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
+  if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_primary "${scope}"; then
+    warn "${scope} has no primary yet. Check its Patroni log, then run bash recover.sh again"
+    return 0
+  fi
+  name=$(get_database "${database}" | jq -r .spec.database_name) || die_unreadable "${database}"
+  missing=$(jq -c '.peers | map_values(select(.has_slot | not)) | keys' <<<"${record}")
+  sql=$(sql_create_parked_slots peers="${missing}")
+  # Rarely: the replica has no copy of a slot yet
+  # Change: psql SELECT pg_create_logical_replication_slot(...)
+  run query_instance "${database}" "${LAST_STATE#primary }" "${name}" "${sql}" </dev/null
+  instances=$(jq -r '.read_only[]' <<<"${record}")
+  for instance in ${instances}; do
+    # Rarely: the replica has no copy of a slot yet
+    set_read_only "${database}" "${instance}" off || die 75 "could not make ${instance} writable again" \
+      'start it, then run this script again'
+  done
+  record=$(jq -c '.is_promoted = true | .read_only = []' <<<"${record}")
+  save_promotion "${scope}" "${record}"
+}
+
+# Prints `primary` and the instance that has the leader key, once Postgres confirms it.
+probe_primary() {
+  local scope="$1"
+  local leader
+  leader=$(etcdctl_timed get --print-value-only "/patroni/${scope}/leader") || leader=''
+  get_instance_state "${scope%%:*}" "${leader:-none}" postgres \
+    | jq -r --arg leader "${leader}" 'if .is_primary then "primary \($leader)" else "not promoted" end'
+}
+
+# == subscribers.sh
+# Compares a promoted node with each of its peers, notes the rows that either lacks, and gives the peer its slot back.
+
+# Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
+finish_promotions() {
+  local scopes scope pairs peer own theirs name
+  local -a RESUMED=()
+  scopes=$(list_promotions)
+  for scope in ${scopes}; do open_promoted_node "${scope}"; done
+  pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
+  if [[ -z "${pairs}" ]]; then return 0; fi
+  while read -r scope peer own theirs name; do
+    resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+  done <<<"${pairs}"
+  # Only now can a promoted node receive anything from a peer that was promoted too.
+  while read -r scope peer own theirs name; do
+    if ! is_one_of "${scope}:${peer}" "${RESUMED[@]}"; then continue; fi
+    check_provider "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+  done <<<"${pairs}"
+}
+
+# Prints the nodes that have been given a primary, and have peers left to check.
+list_promotions() {
+  local scopes holds
+  scopes=$(get_keys_below plan-recovery/promotions/ | jq -r 'keys[]')
+  if [[ -z "${scopes}" ]]; then return 0; fi
+  holds=$(list_recorded_holds)
+  grep -vxF -f <(echo "${holds:-none}") <<<"${scopes}" || true
+}
+
+# Prints a line for each peer of a promoted node that answers or has been removed: see jq_list_peers.
+list_peers() {
+  local scope="$1"
+  local database="${scope%%:*}" database_file="${SCRATCH}/promoted.json" record
+  record=$(get_promotion "${scope}")
+  if ! jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
+  if ! get_database "${database}" >"${database_file}"; then
+    warn "could not read database ${database}, so the other nodes do not receive the changes of ${scope} yet"
+    return 0
+  fi
+  poll_until "${DEADLINE_FRESH}" "the nodes of ${database} on ${HOST}" ready probe_local_nodes "${scope}" || true
+  jq_list_peers -nr --arg node "${scope#*:}" - "${database_file}" "${SCRATCH}/profiles-${scope}" <<<"${record}"
+}
+
+# Prints ready once the promoted node answers, and so does every node that has an instance here and is not held.
+probe_local_nodes() {
+  local scope="$1"
+  local holds
+  holds=$(list_recorded_holds)
+  get_profiles "${scope%%:*}" "${SCRATCH}/promoted.json" >"${SCRATCH}/profiles-${scope}" || return
+  jq_list_silent_nodes -nr --arg node "${scope#*:}" --arg host "${HOST}" --rawfile holds <(echo "${holds}") \
+    "${SCRATCH}/promoted.json" "${SCRATCH}/profiles-${scope}"
+}
+
+resume_subscriber() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
+  local database="${scope%%:*}" node="${scope#*:}" sql progress slot=''
+  if [[ "${theirs}" != 'removed' ]]; then
+    sql=$(sql_progress)
+    progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}")
+    if [[ "${progress}" == 'null' ]]; then return 0; fi
+    slot=$(jq -r --arg node "${node}" '.[$node].slot // empty' <<<"${progress}")
+  fi
+  # A peer that has its slot has been checked, or has been added again.
+  if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" \
+    'any(.[$node].slots[]; . == $slot)' "${SCRATCH}/profiles-${scope}" >/dev/null; then
+    check_subscriber "$@" "${progress}"
+  fi
+  sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
+  # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a subscriber its slot back)
+  run query_instance "${database}" "${own}" "${name}" "${sql}"
+  RESUMED+=("${scope}:${peer}")
+}
+
+check_subscriber() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
+  local database="${scope%%:*}" node="${scope#*:}" state after before
+  state=$({ get_promotion "${scope}" && echo "${progress}"; } \
+    | jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}")
+  if jq -e .is_ahead <<<"${state}" >/dev/null; then
+    note_missing_rows "${database}" "${node}-${peer}-ahead" \
+      "${node} lacks its last rows from before its promotion, which only ${peer} has received"
+  elif jq -e '.has_slot | not' <<<"${state}" >/dev/null; then
+    after=$(jq -r .received_until <<<"${state}")
+    before=$(jq -r .last_commit <<<"${state}")
+    note_undelivered_rows "${database}" "${name}" "${node}" "${own}" "${peer}" "${after}" "${before}"
+  fi
+  move_subscription "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
+}
+
+move_subscription() {
+  local database="$1" peer="$2" name="$3" own="$4" theirs="$5" state="$6"
+  local fields slot position time sql exact='null'
+  fields=$(jq -r '"\(.slot) \(.position) \(.time)"' <<<"${state}")
+  read -r slot position time <<<"${fields}"
+  if [[ "${time}" != 'null' ]]; then
+    sql=$(sql_find_resume_position peer="${peer}" time="${time}")
+    # Change: psql SELECT pg_current_xact_id() (an empty transaction)
+    exact=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
+  fi
+  if [[ "${exact}" != 'null' ]]; then position="${exact}"; fi
+  sql=$(sql_move_subscription slot="${slot}" position="${position}")
+  # Irreversible: psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary)
+  run query_instance "${database}" "${theirs}" "${name}" "${sql}"
+}
+
+# A provider does not send again what the old primary has confirmed, even if the replica never got it.
+check_provider() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
+  local database="${scope%%:*}" record received_until sql resumed_at
+  record=$(get_promotion "${scope}")
+  if [[ "${theirs}" != 'removed' ]]; then
+    catch_up "${database}" "${name}" "${peer}" "${theirs}" "${own}" || return 0
+    received_until=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
+    sql=$(sql_first_applied provider="${peer}" after="${received_until}")
+    resumed_at=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
+    if [[ "${resumed_at}" == 'null' ]]; then return 0; fi
+    note_undelivered_rows "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" \
+      "${received_until}" "${resumed_at//\"/}"
+  fi
+  record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
+  save_promotion "${scope}" "${record}"
+}
+
+# Notes it if a provider has replicated rows from between two times, in which a subscriber has received nothing.
+note_undelivered_rows() {
+  local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
+  local sql answer
+  sql=$(sql_has_own_rows after="${after}" before="${before}")
+  answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  if [[ "${answer}" == 'false' ]]; then return 0; fi
+  if [[ "${answer}" == 'true' ]]; then answer='lacks'; else answer='may lack'; fi
+  note_missing_rows "${database}" "${subscriber}-${provider}-behind" \
+    "${subscriber} ${answer} rows that ${provider} wrote shortly before a promotion"
+}
+
+# == accept-writes.sql
+
+# Undoes refuse-writes.sql.
+# Writes: postgresql.auto.conf
+sql_accept_writes() {
+  cat <<'SQL'
+    ALTER SYSTEM RESET default_transaction_read_only
+SQL
+}
+
+# == assess-candidate.jq
+
+# Makes $id the winner of a surveyed node, and sets its outcome. $outdated lists the instances with commits that it lacks.
+jq_assess_candidate() {
+  jq '
+    .winner = (.answered[] | select(.id == $id))
+      | .outdated = [(.answered[] | select(IN(.id; $outdated / "\n" | .[]))), (.silent[] | select(.is_registered))]
+      | .left_out = .silent - .outdated
+      | .outcome = if .outdated == [] or .chosen then "promote" else "diverged" end' "$@"
+}
+
+# == compare-subscriber.jq
+
+# Reads the record of the promotion of $node, and the progress of $peer. Prints the state of its subscription:
+#   time       of the last commit that both have, or null if it has applied none recently
+#   position   where it can resume without skipping anything
+jq_compare_subscriber() {
+  jq '
+    input.peers[$peer] as $promotion | input[$node]
+    | ((.last_applied // 0 | tonumber) > ($promotion.last_commit | tonumber)) as $has_later_commits
+    | {slot, received_until, has_slot: $promotion.has_slot, last_commit: $promotion.last_commit,
+      is_ahead: ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)),
+      time: (if $has_later_commits then $promotion.last_commit else .last_applied end),
+      position: ([.lsn, $promotion.position] | min)}' "$@"
+}
+
+# == create-parked-slots.sql
+
+# Creates a parked slot for each of these nodes that has none.
+# Writes: pg_create_logical_replication_slot
+sql_create_parked_slots() {
+  fill_sql "$@" <<'SQL'
+    SELECT pg_create_logical_replication_slot(('plan_recovery_' || peer)::name, 'spock_output')
+    FROM jsonb_array_elements_text(:'peers') AS peer
+    WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || peer)
+SQL
+}
+
+# == describe-hold.jq
+
+# Reads the verdict on a held node, and prints what happens to it and why, or how to go on.
+jq_describe_hold() {
+  jq '
+    def names: map("\(.id) on \(.host)") | join(", ");
+    def hosts: map(.host) | unique | join(",");
+    def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
+      + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
+    def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
+
+    if .outcome == "promote" then
+      "Promoting \(.winner | describe)",
+      (select(.is_strictly_synchronous and (.answered | length) == 1)
+        | "WARNING: with synchronous_mode_strict, commits on \(.scope) wait until it has a replica again"),
+      (.left_out + .outdated | select(. != []) | "Data loss: \(describe_loss)")
+    elif .outcome == "diverged" then
+      "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
+      "  \(.answered[] | describe)",
+      "Choose one, for example: bash recover.sh --promote \(.winner.id)",
+      "  \(.outdated | describe_loss)"
+    elif .outcome == "lost" then
+      "\(.scope) has no instance left, and leaves its database with its hosts"
+    elif .outcome == "paused" then
+      "WARNING: \(.scope) stays read-only, because its Patroni is paused, and so promotes nothing",
+      "  Run patronictl resume for \(.scope) on one of its instances, then run bash recover.sh again"
+    elif .outcome == "starting" then
+      "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
+      "  Once it runs, run bash recover.sh on its host",
+      (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
+        "  \(.missing | describe_loss)")
+    else
+      "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
+      "  Start it, and run bash recover.sh on its host",
+      (.missing | map(select(.host != $recovery_host)) | select(. != [])
+        | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
+      (select(.missing != .silent or .answered != [])
+        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
+    end' "$@"
+}
+
+# == find-missing-instances.jq
+
+# Reads the surveyed instances, and adds them to $node: `answered`, most advanced first, and `silent`. If it has to
+# wait for some, it sets the outcome and `missing`. It does not wait for an instance that is not running if:
+#   its disk is lost for good
+#   the operator has named the database or an instance in --promote
+#   it is fenced, etcd was current, and a surviving instance has all that the primary had published. With
+#     synchronous_mode, that instance must also have been a synchronous standby
+jq_find_missing_instances() {
+  jq '
+    def is_named: IN($named / "," | .[]);
+    def is_fenced: IN(.host; $node.fenced[]);
+    def is_synchronous: $node.synchronous == null or IN(.id; $node.synchronous[]);
+
+    (map(select(.state)) | sort_by(.state | [.timeline, .position, .slots]) | reverse) as $answered
+    | ($answered | map(.id | select(is_named))[0]) as $chosen
+    | any($node.database, .[].id; is_named) as $is_forced
+    | ($node.position and any($answered[]; (is_fenced | not) and is_synchronous and .state.position >= $node.position))
+      as $is_failover
+    | (. - $answered) as $silent
+    | ($silent | map(select(.is_expected and $chosen == null))) as $starting
+    | ($silent | map(select(.is_expected or $is_forced or IN(.host; $gone / "," | .[]) | not))) as $absent
+    | $node + {$answered, $silent, $chosen}
+    + if all(.[]; .state == null and (.is_expected | not) and IN(.host; $gone / "," | .[])) then {outcome: "lost"}
+      elif $node.is_paused and all($answered[]; .state.is_primary | not) and all($starting[]; .is_registered) then
+        {outcome: "paused"}
+      elif any($absent[]; is_fenced | not) then {outcome: "absent", missing: $absent}
+      elif $starting != [] then {outcome: "starting", missing: $starting}
+      elif $answered == [] then {outcome: "absent", missing: $silent}
+      elif $absent != [] and ($is_failover | not) then {outcome: "absent", missing: $absent}
+      else {} end' "$@"
+}
+
+# == find-resume-position.sql
+
+# The position after the last commit from before the promotion that a subscriber has applied. Its own position cannot be
+# trusted: after a crash it is too low, and an old copy of the slot would then send rows twice. Spock searches the WAL
+# up to a later commit, so there has to be one.
+# Writes: an empty transaction
+sql_find_resume_position() {
+  fill_sql "$@" <<'SQL'
+    BEGIN;
+    SELECT pg_current_xact_id();
+    COMMIT;
+    SELECT spock.get_lsn_from_commit_ts(('plan_recovery_' || :'peer')::name, to_timestamp(:'time')) - '0/0'
+SQL
+}
+
+# == first-applied.sql
+
+# The moment before the first commit that this node has applied from a provider after a time. If there is none, it is a
+# moment ago, when the node had just caught up.
+sql_first_applied() {
+  fill_sql "$@" <<'SQL'
+    SELECT to_jsonb(extract(epoch FROM coalesce(min(c.timestamp) - interval '1 us', now() - interval '5 s'))::text)
+    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+      generate_series(greatest(next - 1000000, 3), next) AS id,
+      pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+    WHERE c.roident = (SELECT node_id FROM spock.node WHERE node_name = :'provider')
+      AND extract(epoch FROM c.timestamp) > :'after'
+SQL
+}
+
+# == has-own-rows.sql
+
+# Whether this node has replicated rows that it committed after one time and up to another. Tables are read only
+# if it committed anything then, and for rows that have not been changed since.
+sql_has_own_rows() {
+  fill_sql "$@" <<'SQL'
+    SET plan.after = :'after';
+    SET plan.before = :'before';
+    SET plan.found = 'false';
+    DO $$ DECLARE ids xid[]; member record; has_rows boolean;
+    BEGIN
+      SELECT array_agg(id::text::xid8::xid) INTO ids
+      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(greatest(next - 1000000, 3), next) AS id,
+        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+      WHERE c.roident = 0 AND extract(epoch FROM c.timestamp) > current_setting('plan.after')::numeric
+        AND extract(epoch FROM c.timestamp) <= current_setting('plan.before')::numeric;
+      FOR member IN SELECT set_reloid, pg_get_expr(set_row_filter, set_reloid) AS filter
+        FROM spock.replication_set_table WHERE ids IS NOT NULL
+      LOOP
+        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s WHERE xmin = ANY ($1) AND %s)',
+          member.set_reloid, coalesce(member.filter, 'true')) INTO has_rows USING ids;
+        IF has_rows THEN PERFORM set_config('plan.found', 'true', false); RETURN; END IF;
+      END LOOP;
+    END $$;
+    SELECT current_setting('plan.found')
+SQL
+}
+
+# == list-peers.jq
+
+# Reads the record of the promotion of $node, its database and the profiles. Prints a line for each peer that can be dealt
+# with now: the promoted node's scope, the peer, the primary of each or `removed`, and the database's name in Postgres.
+jq_list_peers() {
+  jq '
+    input as $record | input as {$id, $spec} | input as $profiles
+    | $record.peers | keys[] | select($profiles[$node] and ($profiles[.] or (IN($spec.nodes[].name) | not)))
+    | "\($id):\($node) \(.) \($profiles[$node].instance) \($profiles[.].instance // "removed") \($spec.database_name)"' "$@"
+}
+
+# == list-silent-nodes.jq
+
+# Reads a database and the profiles of its nodes. Prints ready, or which of $node and the nodes on $host do not answer.
+jq_list_silent_nodes() {
+  jq '
+    input as $database | input as $profiles
+    | [$node, ($database.instances[]? | select(.host_id == $host).node_name)] | unique
+    | map(select($profiles[.] or IN("\($database.id):\(.)"; $holds / "\n" | .[]) | not))
+    | if . == [] then "ready" else "no primary of \(join(", ")) answers" end' "$@"
+}
+
+# == move-subscription.sql
+
+# Makes a subscription resume at another position. Its worker holds the origin for a moment each time it tries to connect.
+# Writes: pg_replication_origin_advance
+sql_move_subscription() {
+  fill_sql "$@" <<'SQL'
+    SET plan.slot = :'slot';
+    SET plan.position = :'position';
+    DO $$ BEGIN
+      FOR attempt IN REVERSE 200..0 LOOP
+        BEGIN
+          PERFORM pg_replication_origin_advance(current_setting('plan.slot'),
+            '0/0'::pg_lsn + current_setting('plan.position')::numeric), pg_current_xact_id();
+          RETURN;
+        EXCEPTION WHEN object_in_use THEN
+          IF attempt = 0 THEN RAISE; END IF;
+          PERFORM pg_sleep(0.1);
+        END;
+      END LOOP;
+    END $$
+SQL
+}
+
+# == park-slots.sql
+
+# Renames the slot of each other node to plan_recovery_NODE. A slot that is invalid, or beyond this instance's WAL, is
+# dropped instead. Returns {NODE: {has_slot, position, last_commit}}: the end of the WAL, and the time of its last own commit.
+# Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
+sql_park_slots() {
+  cat <<'SQL'
+    DO $$ DECLARE slot record;
+    BEGIN
+      FOR slot IN
+        SELECT s.*, 'plan_recovery_' || peer.node_name AS parked
+        FROM spock.subscription JOIN spock.node own ON own.node_id = sub_target
+        JOIN spock.node peer ON peer.node_id = sub_origin
+        JOIN pg_replication_slots s ON slot_name = spock.spock_gen_slot_name(current_database(), own.node_name,
+          format('sub_%s_%s', own.node_name, peer.node_name)::name)
+      LOOP
+        -- Spock holds a slot while it makes its first copy from the primary. That copy goes with its process.
+        PERFORM pg_terminate_backend(slot.active_pid, 5000);
+        PERFORM pg_copy_logical_replication_slot(slot_name, slot.parked::name) FROM pg_replication_slots
+        WHERE slot_name = slot.slot_name AND wal_status <> 'lost' AND NOT EXISTS (
+            SELECT FROM pg_replication_slots WHERE slot_name = slot.parked)
+          AND (NOT pg_is_in_recovery() OR confirmed_flush_lsn <= pg_last_wal_replay_lsn());
+        PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = slot.slot_name;
+      END LOOP;
+    END $$;
+    WITH own AS (
+        SELECT coalesce(max(c.timestamp) FILTER (WHERE c.roident = 0), min(c.timestamp), now()) AS last_commit
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(greatest(next - 100000, 3), next) AS id,
+          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c)
+    SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object(
+      'has_slot', EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || node_name),
+      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+      'last_commit', extract(epoch FROM last_commit)::text)), '{}')
+    FROM own, spock.subscription JOIN spock.node ON node_id = sub_origin
+SQL
+}
+
+# == record-promotion.jq
+
+# Reads the record of a node's last promotion or null, the result of park-slots.sql on $instance, and its progress.
+# A peer that has not been checked since an earlier promotion is compared with the earlier of the two.
+jq_record_promotion() {
+  jq '
+    input as $earlier | input as $peers | input as $progress
+    | ($earlier | select(.is_promoted).peers) // {} | . as $unchecked
+    | {peers: ($peers | with_entries(.key as $peer | .value += ($progress[$peer] | {received_until})
+        | .value |= (. as $now | [$unchecked[$peer] // empty, $now] | min_by(.position) | .has_slot = $now.has_slot)))}
+    | .read_only = (($earlier.read_only // []) + [select(any(.peers[]; .has_slot | not)) | $instance]
+      | unique)' "$@"
+}
+
+# == refuse-writes.sql
+
+# Keeps ordinary clients from writing, also after a promotion or a restart.
+# Writes: postgresql.auto.conf
+sql_refuse_writes() {
+  cat <<'SQL'
+    ALTER SYSTEM SET default_transaction_read_only = on
+SQL
+}
+
+# == reload-settings.sql
+
+# Puts changed settings into force.
+sql_reload_settings() {
+  cat <<'SQL'
+    SELECT pg_reload_conf()
+SQL
+}
+
+# == unpark-slot.sql
+
+# Gives a parked slot the name that its subscriber asks for. Without a name, it is only dropped.
+# Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
+sql_unpark_slot() {
+  fill_sql "$@" <<'SQL'
+    SELECT pg_copy_logical_replication_slot(slot_name, :'slot') FROM pg_replication_slots
+    WHERE slot_name = 'plan_recovery_' || :'peer' AND :'slot' <> ''
+      AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = :'slot');
+    SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || :'peer'
+SQL
+}
+
+# ==== 12. Replacement =================================================================================================
+# Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
+# surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
+
+# == join.sh
 
 # Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
 has_joined() {
@@ -2832,6 +4115,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -2855,7 +4139,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

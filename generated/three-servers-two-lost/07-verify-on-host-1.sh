@@ -6,6 +6,7 @@
 #
 # Run it again at any time: it verifies again, and reports what is left to do. To prove replication and archiving,
 # it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It writes no user data.
+# Cannot be undone: psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary), if a replica has been promoted while another node was away.
 #
 # Options:
 #   --apply   make the changes
@@ -18,29 +19,45 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1765   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1767   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #   restart_hosts:
-#    1354   docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its hold)
+#       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its gate)  @restart_hosts:13
 #   close_recovery:
-#    1236   docker node update --label-rm plan.recovery <node>
-#    1859   POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]
-#    1810   docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]
+#       docker node update --label-rm plan.recovery <node>  @clear_recovery_mark:5
+#       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]  @create_swarm_object:6
+#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]  @repin_database_services:10
+#   finish_promotions:  [if a replica has been promoted while another node was away]
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       psql SELECT pg_create_logical_replication_slot(...)  [rarely, if the replica has no copy of a slot yet]  @open_promoted_node:15
+#       psql ALTER SYSTEM ... default_transaction_read_only  (on, until the new primary has its slots)  [rarely, if the replica has no copy of a slot yet]  @set_read_only:6
+#       etcdctl del plan-recovery/promotions/<node>  @save_promotion:4
+#       etcdctl put plan-recovery/promotions/<node>  @save_promotion:7
+#       etcdctl put plan-recovery/repairs/<instance> ...  @note_missing_rows:4
+#       psql SELECT pg_current_xact_id()  (an empty transaction)  @move_subscription:8
+#     ! psql SELECT pg_replication_origin_advance(...)  (to the last commit that the subscriber shares with the new primary)  @move_subscription:13
+#       psql SELECT pg_copy_logical_replication_slot(...)  (gives a subscriber its slot back)  @resume_subscriber:16
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  @catch_up:6
 #   verify_databases:
-#    1765   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1767   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2251   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
+#       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @save_repair_notes:9
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -49,6 +66,7 @@ readonly HOST='host-1'
 declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
+declare API_URL='http://192.168.104.1:3000'
 readonly -a OTHER_SERVERS=('host-2' 'host-3')
 declare NEXT='take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data'
 readonly REJOIN_ADVICE='restore the credentials of host-1 from a backup archive'
@@ -88,7 +106,6 @@ readonly -A SERVICE_OF=(
   ['host-3']='control-plane_host-3'
 )
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -97,6 +114,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--skip-verification']='DB,DB'
 )
+readonly IRREVERSIBLE='psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary), if a replica has been promoted while another node was away.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -138,16 +156,12 @@ apply() {
     step '8.4 Write the inventory with the new addresses' write_corrected_inventory
   fi
   step '8.4 Report the fault tolerance' report_cluster
+  # When: a replica has been promoted while another node was away
+  step '8.3 Compare each promoted node with the others, and let them subscribe again' finish_promotions
   step '8.3 Verify every database' verify_databases
   if [[ -e plan-recovery/new-swarm ]]; then
     step '8.3 Mark the new Swarm as complete' run rm -- plan-recovery/new-swarm
   fi
-}
-
-load_voters() {
-  local listing
-  listing=$(get_voters)
-  mapfile -t VOTERS <<<"${listing}"
 }
 
 require_no_old_cluster() {
@@ -175,13 +189,6 @@ require_hosts_back() {
   done
 }
 
-require_healthy_voters() {
-  if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
-    die 75 "${LAST_STATE}" \
-      'start that host, then run this script again. Only if it is lost for good: bash recover.sh --gone HOST'
-  fi
-}
-
 verify_cluster() {
   local -a registered
   mapfile -t registered <<<"${REGISTERED_HOSTS}"
@@ -203,6 +210,14 @@ report_cluster() {
 
 # ---- functions
 
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
+
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -217,6 +232,8 @@ write_file() {
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
 }
+
+# == lists.sh
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -235,6 +252,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -298,6 +317,8 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+# == options.sh
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -341,6 +362,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -354,7 +377,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -378,6 +403,8 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
+# == sql.sh
+
 # Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
 fill_sql() {
   local sql variable value quote="'"
@@ -389,6 +416,30 @@ fill_sql() {
   done
   printf '%s' "${sql}"
 }
+
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -452,6 +503,8 @@ is_before() {
   now=$(get_uptime)
   ((now < deadline))
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -522,6 +575,30 @@ require_base_tools() {
   fi
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses, inventory.json
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -546,7 +623,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -565,6 +642,9 @@ fill_in_variables() {
   done
   printf '%s\n' "${filled}"
 }
+
+# == corrected-inventory.sh
+# Writes a copy of the inventory with the new addresses.
 
 # Prints the bundle's inventory with the new addresses, or nothing if no host has moved or the script was copied alone.
 get_corrected_inventory() {
@@ -590,9 +670,12 @@ write_corrected_inventory() {
   run write_file plan-recovery/inventory.json <<<"${corrected}"
 }
 
+# == former-addresses.sh
+# Finds what still uses the address that a host had before it moved.
+
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
 require_silent_former_addresses() {
-  local host former url listening
+  local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
     former="${FORMER_ADDRESS_OF["${host}"]}"
@@ -604,10 +687,20 @@ require_silent_former_addresses() {
   listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" \
-      "power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    if [[ "${host}" == "${HOST}" ]]; then
+      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
+    fi
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
   fi
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -713,9 +806,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -729,6 +822,55 @@ replace_former_addresses() {
   done
   sed -E "${program}"
 }
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_ENTRIES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS, VOTERS_OF
+
+# == api.sh
 
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
@@ -816,6 +958,8 @@ probe_hosts() {
   echo healthy
 }
 
+# == etcd-client.sh
+
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -885,11 +1029,15 @@ get_stored_value() {
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
+# == etcd-server.sh
+
 # etcdctl has no exit status for this.
 is_login_denied() {
   local error="$1"
   [[ "${error}" == *'authentication failed'* ]]
 }
+
+# == members.sh
 
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
@@ -1014,6 +1162,31 @@ survey_non_members() {
   survey_servers "${outsiders[@]}"
 }
 
+# == voters.sh
+
+# Sets VOTERS to the voting members.
+load_voters() {
+  local listing
+  listing=$(get_voters)
+  mapfile -t VOTERS <<<"${listing}"
+}
+
+require_healthy_voters() {
+  if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
+    die 75 "${LAST_STATE}" \
+      'start that host, then run this script again. Only if it is lost for good: bash recover.sh --gone HOST'
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == credentials.sh
+
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
   require_this_machine
@@ -1045,16 +1218,26 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -1068,6 +1251,8 @@ require_machine_id() {
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
+
+# == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -1118,13 +1303,15 @@ require_swarm_leader() {
   fi
 }
 
-# Prints nothing unless the service is held.
+# == swarm/gate.sh
+
+# Prints nothing unless the service is gated.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
 }
 
-# Updates a service with the given options, and removes its hold if it has one.
+# Updates a service with the given options, and removes its gate if it has one.
 release_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
@@ -1155,6 +1342,8 @@ get_deployed_hosts() {
   done
 }
 
+# == swarm/placement.sh
+
 # Prints the node ID in a service's constraints, or nothing.
 get_pinned_node() {
   local service="$1"
@@ -1172,6 +1361,10 @@ probe_service_node() {
   fi
   docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
 } 2>/dev/null
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {
@@ -1214,6 +1407,8 @@ probe_service_existence() {
   fi
 }
 
+# == swarm/service.sh
+
 require_service_manager() { require_commands 'docker'; }
 
 # Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
@@ -1237,6 +1432,9 @@ clear_recovery_mark() {
   for node in ${nodes}; do run docker_retry node update --label-rm plan.recovery "${node}"; done
 }
 
+# == waiting.sh
+# Waits for something that depends on this host's Control Plane.
+
 # Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
 wait_for_service() {
   local service="$1" limit="$2" subject="$3"
@@ -1246,12 +1444,16 @@ wait_for_service() {
   fi
 }
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -1305,13 +1507,23 @@ require_matching_incident() {
   fi
 }
 
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# Sets: CORRECTED_STACK, PINS, RESTARTS
+# State in $RUN_DIR: pins, restarted, restarting, started
+# State in plan-recovery/, on disk or in etcd: stack.yaml
+
+# == restart.sh
+
 get_running_task() {
   local service="$1"
   docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
 }
 
-# Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A held server is
-# restarted under every policy, because Swarm cannot remove a hold in any other way. A server that has joined as a new
+# Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A gated server is
+# restarted under every policy, because Swarm cannot remove a gate in any other way. A server that has joined as a new
 # one has never seen the old cluster, so a rolling restart leaves it out, and also this host if all others are new.
 select_restarts() {
   local policy="$1"
@@ -1351,7 +1563,7 @@ restart_hosts() {
   run mkdir -p -- "${RUN_DIR}"
   for host in "$@"; do
     set_marker "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
-    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its hold)
+    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its gate)
     release_service "${SERVICE_OF["${host}"]}" --force
   done
   for host in "$@"; do
@@ -1383,6 +1595,8 @@ probe_new_task() {
   fi
 }
 
+# == revival.sh
+
 # A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
 # host's network and works, but the databases on this host are cut off from all others.
 require_overlay_networking() {
@@ -1404,6 +1618,8 @@ probe_overlay_networking() {
     echo down
   fi
 }
+
+# == stack.sh
 
 get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
 
@@ -1482,6 +1698,15 @@ report_stack_file() {
   done
 }
 
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in plan-recovery/, on disk or in etcd: baselines, inventory.json, removed
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
@@ -1518,21 +1743,17 @@ get_database_tasks() {
   api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
-# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
-# only the task history tells them apart. An update starts every instance again.
+# Prints the instances that an operator stopped through the API.
 list_stopped_instances() {
   local database="$1"
-  get_database_tasks "${database}" | jq -nr '
-    reduce (input[] | select(.status == "completed")) as $task ([];
-      if $task.type == "stop_instance" then . + [$task.instance_id]
-      elif $task.type == "start_instance" then . - [$task.instance_id]
-      elif $task.type | IN("create", "update") then []
-      else . end)
-    | unique[]'
+  get_database_tasks "${database}" | jq_list_stopped_instances -nr
 }
 
 # Prints what earlier scripts recorded about a database, or an empty record:
-#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
+#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor.
+#                   One that is_postponed is back, and gets the rest of what it had when the new nodes are opened
+#   copied          the nodes that these scripts have added, and not yet completed and verified
+#   closed          the nodes that reject clients, until the update that opens them has succeeded
 #   voters          the etcd members at the last update, which are the only ones in patroni.yaml
 #   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded
@@ -1552,12 +1773,54 @@ die_unreadable() {
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
 
+# == baseline.sh
+# Compares the nodes of a database with what they were. Replication sets and sequences belong to each node, and are lost
+# with its disk, so every backup records them in etcd as the database's baseline.
+
+# Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
+get_profiles() {
+  local database="$1" database_file="$2"
+  local name instances instance sql database_resources
+  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
+  database_resources=$(get_database_resources "${database}") || return
+  name=$(jq -r .spec.database_name "${database_file}")
+  instances=$(jq -r '.instances[]?.id' "${database_file}")
+  sql=$(sql_node_profile)
+  ( # so that it waits for no other job
+    for instance in ${instances}; do
+      ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/profile.${instance}" &
+    done
+    wait
+  )
+  for instance in ${instances}; do
+    jq -c --arg instance "${instance}" 'values | {(.node): (. + {$instance})}' "${SCRATCH}/profile.${instance}"
+  done | jq -sc 'add // {}'
+}
+
+# Prints {NODE: PROFILE} as of the last backup, or {}.
+get_baseline() {
+  local database="$1"
+  etcdctl_timed get --print-value-only "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
+}
+
+# Reads profiles, and prints them with the baseline as {profiles, baseline, rebuilt}. A node that was restored from its
+# own backups looks like an original one, so it has to be named as rebuilt.
+load_comparison() {
+  local database="$1" rebuilt="${2:-}"
+  { cat && get_baseline "${database}" </dev/null; } \
+    | jq -nc --arg rebuilt "${rebuilt}" '{profiles: input, baseline: input, $rebuilt}'
+}
+
+# == drift.sh
+# After a restore from a backup, finds the databases that were created or deleted since. Deletes nothing.
+
 # Prints the databases that are deployed but unknown to the Control Plane.
 list_unknown_databases() {
   local known deployed
   known=$(list_databases) || return
   deployed=$(list_deployed_databases) || return
-  jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
+  jq -nr --rawfile known <(printf '%s' "${known}") --rawfile deployed <(printf '%s' "${deployed}") \
+    '$deployed / "\n" - $known / "\n" - [""] | unique[]'
 }
 
 # Prints the database of each instance on this host. A scope is DATABASE:NODE.
@@ -1586,6 +1849,9 @@ print_deletion_commands() {
   info "Only if database ${database} was deleted after the backup, run: bash recover.sh --delete-database ${database}"
 }
 
+# == patroni.sh
+# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
+
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
@@ -1608,85 +1874,62 @@ get_keys_below() {
     | from_entries'
 }
 
-# Prints SQL that returns the state of an instance:
-#   is_primary, timeline, position   where it is in its WAL
-#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
-#   is_replaying it has WAL left to apply, so it may hold more than it shows
-#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
-#   replicas     the instances that stream from it
-get_state_query() {
-  echo "WITH xids AS (
-      SELECT n, (n % 4294967296)::text AS id
-      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-        generate_series(next - 100000, next - 1) AS n
-      WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
-    commits AS (
-      SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
-    latest AS (
-      (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
-    SELECT jsonb_build_object(
-      'is_primary', NOT pg_is_in_recovery(),
-      'timeline', timeline,
-      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
-      'history', encode(sha256(pg_read_binary_file(
-        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
-      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
-        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
-      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
-      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
-      'has_spock', EXISTS (SELECT FROM pg_extension WHERE extname = 'spock'),
-      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
-    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline"
-}
+# == postgres.sh
+# Asks a Postgres instance what it holds.
 
-# Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
+# Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local answer error_file="${SCRATCH}/error.${instance}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
-    && jq -nc input <<<"${answer}" 2>/dev/null; then
+    && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
     return 0
   fi
   debug "could not query ${instance}: $(<"${error_file}")"
   echo null
 }
 
+get_instance_state() {
+  local database="$1" instance="$2" database_name="$3"
+  local sql
+  sql=$(sql_instance_state)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
+}
+
 # Prints true if an instance has the commits of another, false if it lacks one, or null if that cannot be told.
 # Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
 probe_commits() {
   local database="$1" instance="$2" commits="$3"
+  local sql
   if [[ "${commits}" == 'null' ]]; then
     echo null
     return
   fi
-  ask_instance "${database}" "${instance}" postgres "SELECT to_jsonb(bool_and(
-      extract(epoch FROM pg_xact_commit_timestamp(key::xid))::text IS NOT DISTINCT FROM value))
-    FROM jsonb_each_text('${commits}')"
+  sql=$(sql_has_commits commits="${commits}")
+  ask_instance "${database}" "${instance}" postgres "${sql}"
 }
 
-# What a node has received from each provider, as {PROVIDER: {...}}:
-#   lsn            the position in the provider's WAL. Spock 6 has renamed its column
-#   committed_at   the last commit according to spock.progress, which can miss the final second
-#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
-sql_progress() {
-  fill_sql "$@" <<'SQL'
-    WITH applied AS (
-      SELECT c.roident, max(c.timestamp) AS at
-      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-        generate_series(greatest(next - 100000, 3), next) AS id,
-        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-      WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
-    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
-      'lsn', greatest(coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn, o.remote_lsn)
-        - '0/0',
-      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text))
-    FROM spock.subscription s
-    JOIN spock.node n ON n.node_id = s.sub_origin
-    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
-    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
-    LEFT JOIN applied a ON a.roident = n.node_id
-SQL
+# Waits until a subscriber has applied all that a provider has committed so far, or fails. `from` and `to` are their primaries.
+catch_up() {
+  local database="$1" database_name="$2" provider="$3" from="$4" to="$5"
+  local sql position
+  sql=$(sql_sync_event)
+  # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data)
+  position=$(ask_instance "${database}" "${from}" "${database_name}" "${sql}")
+  [[ "${position}" != 'null' ]] && poll_until "${DEADLINE_FRESH}" "${to} to catch up with ${provider}" true \
+    probe_received "${database}" "${to}" "${database_name}" "${provider}" "${position}"
 }
+
+probe_received() {
+  local database="$1" instance="$2" database_name="$3" provider="$4" position="$5"
+  local sql
+  sql=$(sql_progress)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+    | jq --arg provider "${provider}" --argjson position "${position}" '.[$provider].lsn >= $position'
+}
+
+# == relocation.sh
+# What a host needs when it, or the recovery host, has a new address.
 
 report_moves() {
   local moves corrected task='correct these addresses in your inventory, compile it'
@@ -1697,6 +1940,9 @@ report_moves() {
   warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use their former addresses. Once the recovery is \
 finished, ${task}, and set up every server with the new bundle"
 }
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
 
 # Prints the services of all databases as a JSON array, or nothing if there are none.
 get_database_services() {
@@ -1753,11 +1999,7 @@ run_beside_instance() (
   local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
-    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
-      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
-        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
-      .ContainerSpec.Image') || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
   mapfile -t options <<<"${option_lines}"
 
   exec {lock}>"${SCRATCH}/${service}.lock"
@@ -1768,7 +2010,7 @@ run_beside_instance() (
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" || status=$?
+    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
 )
@@ -1779,6 +2021,10 @@ probe_service_task() {
   state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
   echo "${state%% *}"
 }
+
+# == swarm/database-services.sh
+# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
+# but cannot deploy them again by itself: every update needs a running primary.
 
 # Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
 # hold up the others or the recovery, so it only causes a warning here, and fails verification later.
@@ -1821,34 +2067,12 @@ restore_database() {
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker_retry network ls --format '{{.Name}}')
   services=$(get_service_names)
-  requests=$(build_swarm_requests "${nodes}" "${networks}" "${services}" "${stopped}" <<<"${resources}")
+  requests=$(jq_build_swarm_requests -r --argjson nodes "${nodes}" --arg stopped "${stopped}" \
+    --rawfile networks <(printf '%s' "${networks}") --rawfile services <(printf '%s' "${services}") <<<"${resources}")
   if [[ -z "${requests}" ]]; then return 0; fi
   while read -r kind name body; do
     create_swarm_object "${kind}" "${name}" <<<"${body}"
   done <<<"${requests}"
-}
-
-# Reads a database's resources, and prints KIND NAME BODY for each missing network and service. A network keeps
-# its subnet, which pg_hba.conf depends on. A service gets its host's new node id and the network's name.
-build_swarm_requests() {
-  local nodes="$1" networks="$2" services="$3" stopped="$4"
-  jq -r --argjson nodes "${nodes}" --arg networks "${networks}" --arg services "${services}" \
-    --arg stopped "${stopped}" '
-    def listed($lines): IN($lines / "\n" | .[]);
-
-    [.["swarm.network"][]? | select(.network_id != "")] as $stored
-    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
-    | ($stored[] | select(.name | listed($networks) | not)
-        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
-          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
-        | "network \(.Name) \(tojson)"),
-      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
-        | select(.Name and (.Name | listed($services) | not))
-        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
-        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
-        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
-        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
-        | "service \(.Name) \(tojson)")'
 }
 
 # Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
@@ -1867,14 +2091,828 @@ create_swarm_object() {
   esac
 }
 
+# == find-gaps.jq
+
+# Reads a comparison (see load_comparison), and prints what the nodes lack, as an array in the order to fix it:
+#   node, kind, text   where and what it is
+#   sql                the statement that closes the gap, on that node
+#   is_certain         the statement needs no decision
+#   is_of_rebuilt      the gap comes from rebuilding a node
+#   repair             which rows may be missing because of it
+jq_find_gaps() {
+  jq '
+    # What each node should be like. The input is {profiles, baseline, rebuilt}: see load_comparison.
+    def nodes: .profiles | keys[];
+
+    # A baseline that no node comes from is of an earlier database with the same id.
+    def drop_foreign_baseline: if any(nodes as $node | .profiles[$node].system == .baseline[$node].system; .) then .
+      else .baseline = {} end;
+
+    # A node that kept its disk is what it was before the loss. A rebuilt one is only what the Control Plane made of it.
+    def is_rebuilt($node): .profiles[$node] as $now | .baseline[$node] as $before
+      | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
+    def originals: nodes as $node | select(is_rebuilt($node) | not) | $node;
+    def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
+
+    # What the baseline has for a rebuilt node, unless the other nodes show that it has been changed on purpose since.
+    def recorded($node; part):
+      select(all(originals as $other | (.baseline[$other] | part) as $before
+        | $before == null or $before == (.profiles[$other] | part); .))
+      | .baseline[$node] | part | values;
+
+    # The nodes that a rebuilt node is modelled on where the baseline does not tell, its source first.
+    def models($node): .profiles[$node].source as $source | [originals] | sort_by(. != $source)[];
+
+    def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
+
+    def expected_sequence($node; $name):
+      [recorded($node; .sequences[$name].definition), .profiles[$node].sequences[$name].definition][0] as $definition
+      | .baseline[$node].sequences[$name] | values | .definition = $definition;
+
+
+    def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
+    def locally: "SET spock.enable_ddl_replication = off; \(.)";
+
+    # Spock chooses either default set for a partitioned table, depending on how it was created. What is replicated
+    # depends only on the sets of its partitions, but they are copied only if the parent is in some set.
+    def membership($table): . as $profile | .tables[$table] | values
+      | if $profile.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
+
+    def expect_table($node; $table): .profiles as $profiles | ($profiles[$node] | membership($table)) as $now
+      | if is_rebuilt($node) then
+          first((recorded($node; .tables[$table]) | {sets: ., is_certain: true}),
+            # A row filter often names the node that it is on.
+            ($profiles[models($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
+        else
+          [$profiles[originals] | membership($table)] as $all
+          | select($all | any(map(.set) != ($now | map(.set))))
+          | {sets: (.baseline[$node].tables[$table] // ($all | max_by(length)))}
+          | select((.sets | map(.set)) != ($now | map(.set)))
+        end
+      | select((.sets as $sets | $profiles[$node] | .tables = {($table): $sets} | membership($table)) != $now);
+
+    def table_gaps: nodes as $node | .profiles[$node].tables as $tables | ($tables | keys[]) as $table
+      | $tables[$table] as $now | expect_table($node; $table) | (.sets | map(.set) | join(", ")) as $names
+      | . + {$node, kind: "table", sql: ([
+          (($now - .sets)[] | "SELECT spock.repset_remove_table(\(.set | literal), \($table | literal), false);"),
+          ((.sets - $now)[] | "SELECT spock.repset_add_table(\(.set | literal), \($table | literal), include_partitions => false"
+            + if .columns then ", columns => ARRAY[\(.columns | map(literal) | join(", "))]" else "" end
+            + if .filter then ", row_filter => \(.filter | literal));" else ");" end)] | join(" "))}
+      + if .sets == [] then {text: "\($node) replicates \($table), which should be local"}
+        elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), and other nodes have this one"}
+        else {text: "\($node) does not replicate \($table) (\($names)) as it should"} end
+      + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
+
+    def missing_tables: nodes as $node | (nodes | select(. != $node)) as $other
+      | (.profiles[$other].tables | to_entries[] | select(.value != []).key) as $table
+      | select(.profiles[$node].tables[$table] == null)
+      | select(.baseline[$other].tables[$table] == null or .baseline[$node].tables[$table] != null)
+      | {$node, kind: "missing table", text: "\($node) has no table \($table), which \($other) replicates: create it there",
+        repair: "\($node) is missing rows of \($table), because it had no such table"};
+
+    def set_gaps: rebuilt_nodes as $node | .profiles[$node].sets as $now
+      | ([{}, .profiles[models($node)].sets, .baseline[$node].sets] | add | to_entries[])
+        as {key: $set, value: $actions}
+      | select($now[$set] != $actions)
+      | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
+        sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
+
+    # The Control Plane subscribes only to the default sets, both on a new node and to it.
+    def should_subscribe($node; $provider; $set):
+      if .baseline[$node].subscriptions[$provider] and .baseline[$provider].sets[$set] then
+        any(.baseline[$node].subscriptions[$provider].sets[]; . == $set)
+      else
+        [.profiles[originals].subscriptions[originals] | values] as $others
+        | any(.profiles[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
+      end;
+
+    def subscription_gaps: nodes as $node | (.profiles[$node].subscriptions | to_entries[]) as {key: $provider, $value}
+      | select(.profiles[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
+      | ((.profiles[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
+      | {$node, $provider, $set, kind: "subscription", is_certain: true, is_of_rebuilt: true,
+        text: "\($node) does not subscribe to the set \($set) of \($provider)",
+        sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
+        repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
+
+    # Without a baseline, the range of a lost node is unknown. The statement gives it one far above all others.
+    def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
+      | [expected_sequence($node; $name)][0] as $before
+      | [.profiles[].sequences[$name] | select(.is_called).next] as $used
+      | {$node, kind: "sequence"}
+      + if $before then
+          select(($now | is_behind($before)) or (($now.is_called | not) and $now.definition != $before.definition))
+          | {text: "the sequence \($name) on \($node) has restarted. This skips a million values after the last backup",
+            sql: ("ALTER SEQUENCE \($name) \($before.definition) RESTART; "
+              + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);" | locally)}
+        else
+          select(($now.is_called | not) and ($now.has_rows or $used != []))
+          | select(.profiles[$node].tables[$now.table // ""] != [])
+          | ([nodes] | index([$node]) + 1) as $rank
+          | ([($now | select(.table) | "(SELECT max(\(.column)) FROM \(.table))"), $used[], "0"] | join(", ")) as $highest
+          | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This starts a new one",
+            sql: ("ALTER SEQUENCE \($name) NO MAXVALUE; "
+              + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | locally)}
+        end;
+
+    def view_gaps: rebuilt_nodes as $node | (.profiles[$node].views[] | select(.is_populated | not).name) as $name
+      | select(first((.baseline[$node], .profiles[models($node)]).views[]? | select(.name == $name)).is_populated)
+      | {$node, kind: "view", is_certain: true, text: "the materialized view \($name) on \($node) is empty",
+        sql: ("REFRESH MATERIALIZED VIEW \($name);" | locally)};
+
+    def extension_gaps: rebuilt_nodes as $node
+      | (first(recorded($node; .extensions), .profiles[models($node)].extensions) - .profiles[$node].extensions)[]
+      | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
+        sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
+
+    drop_foreign_baseline | . as $comparison
+    | [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
+    | map(.node as $node | .is_of_rebuilt //= ($comparison | is_rebuilt($node)))' "$@"
+}
+
+# == has-commits.sql
+
+# Whether this instance has all the commits of another, given as {XID: TIME}. Some of Spock's own commits lose their time
+# when they are replayed, so those only need to be committed. Ids wrap around, so each is counted back from the next.
+sql_has_commits() {
+  fill_sql "$@" <<'SQL'
+    SELECT to_jsonb(bool_and(CASE
+        WHEN time IS NOT NULL THEN time::text = value
+        WHEN age BETWEEN 1 AND least(2147483647, next - 3) THEN
+          pg_xact_status((next - age)::text::xid8) IS NOT DISTINCT FROM 'committed'
+        ELSE false END))
+    FROM jsonb_each_text(:'commits'), extract(epoch FROM pg_xact_commit_timestamp(key::xid)) AS time,
+      CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next, mod(next - key::bigint, 4294967296) AS age
+SQL
+}
+
+# == instance-state.sql
+
+# The state of an instance:
+#   is_primary, timeline, position   where it is in its WAL
+#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
+#   is_replaying it has WAL left to apply, so it may hold more than it shows
+#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
+#   replicas     the instances that stream from it
+#   slots        the number of its logical replication slots
+sql_instance_state() {
+  cat <<'SQL'
+    WITH xids AS (
+        SELECT n, (n % 4294967296)::text AS id
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(next - 100000, next - 1) AS n
+        WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
+      commits AS (
+        SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
+      latest AS (
+        (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
+    SELECT jsonb_build_object(
+      'is_primary', NOT pg_is_in_recovery(),
+      'timeline', timeline,
+      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+      'history', encode(sha256(pg_read_binary_file(
+        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
+      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
+        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
+      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
+      'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
+      'has_spock', to_regclass('spock.subscription') IS NOT NULL,
+      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
+    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline
+SQL
+}
+
+# == list-stopped-instances.jq
+
+# Reads a database's tasks, oldest first, and prints the instances that were stopped and not started again. A crashed
+# instance has the same state, so only this history tells them apart. An update or an upgrade starts every instance.
+jq_list_stopped_instances() {
+  jq '
+    reduce (input[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update", "upgrade") then []
+      else . end)
+    | unique[]' "$@"
+}
+
+# == node-profile.sql
+
+# What a Spock node keeps for itself, so that no other node can be relied on to have the same. A replica returns nothing.
+#   system          identifies its Postgres cluster. A copied node has a new one, and a restored node keeps it
+#   source          the node that it was copied from, if that is still subscribed to
+#   sets            {SET: [insert, update, delete, truncate]}
+#   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
+#   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
+#   views           [{name, is_populated}] of the materialized views, in the order of their creation
+sql_node_profile() {
+  cat <<'SQL'
+    DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
+    BEGIN
+      -- pg_sequences does not show where a sequence will begin that has not been used yet.
+      FOR sequence IN
+        SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery()
+      LOOP
+        EXECUTE format('SELECT to_jsonb(s) FROM (SELECT tableoid AS id, * FROM %s) s', sequence) INTO state;
+        states := states || state;
+      END LOOP;
+      PERFORM set_config('plan.sequences', to_jsonb(states)::text, false);
+    END $$;
+    WITH relations AS (
+        SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
+        FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+        WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
+          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake')),
+      memberships AS (
+        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+          'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) GROUP BY 1),
+      consumers AS (
+        SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
+        FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
+        UNION ALL
+        SELECT objid, refobjid, refobjsubid, '' FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'),
+      sequences AS (
+        SELECT DISTINCT ON (s.oid) s.name, expression, jsonb_build_object(
+          'definition', format('INCREMENT %s MINVALUE %s MAXVALUE %s START %s', seqincrement, seqmin, seqmax, seqstart),
+          'increment', seqincrement::text, 'next', (last_value + seqincrement * is_called::int)::text,
+          'is_called', is_called, 'table', t.name, 'column', quote_ident(attname),
+          'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p') AS entry
+        FROM jsonb_to_recordset(current_setting('plan.sequences')::jsonb)
+          AS (id oid, last_value numeric, is_called boolean)
+        JOIN pg_sequence ON seqrelid = id
+        JOIN relations s ON s.oid = id
+        LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition
+          JOIN pg_attribute ON attrelid = relation AND attnum = number
+            AND atttypid = ANY ('{int2,int4,int8,numeric}'::regtype[])) ON sequence = s.oid
+        ORDER BY s.oid, t.oid),
+      subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
+      copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)
+    SELECT jsonb_build_object(
+      'node', (SELECT node_name FROM spock.local_node JOIN spock.node USING (node_id)),
+      'system', (SELECT system_identifier::text FROM pg_control_system()),
+      'source', (SELECT min(node_name::text) FROM copies WHERE sync_kind = 'f'),
+      'sets', (SELECT jsonb_object_agg(set_name,
+        ARRAY[replicate_insert, replicate_update, replicate_delete, replicate_truncate]) FROM spock.replication_set),
+      'tables', (SELECT coalesce(jsonb_object_agg(name, coalesce(sets, '[]')), '{}')
+        FROM relations LEFT JOIN memberships USING (oid) WHERE relkind IN ('r', 'p')),
+      'parents', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relkind = 'p'),
+      'partitions', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relispartition),
+      'subscriptions', (SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object('name', sub_name,
+        'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
+      'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
+        WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+      'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+      'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
+        WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
+      'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
+        WHERE relkind = 'm' ORDER BY oid),
+      'extensions', ARRAY(SELECT quote_ident(extname) FROM pg_extension),
+      'has_large_objects', EXISTS (SELECT FROM pg_largeobject_metadata))
+    WHERE NOT pg_is_in_recovery()
+SQL
+}
+
+# == progress.sql
+
+# What a node has received from each provider, as {PROVIDER: {...}}:
+#   slot           its slot on the provider
+#   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
+#                  it, so on a replica and after a crash it is too low until the next change arrives
+#   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
+#   committed_at   the last commit according to spock.progress, which can miss the final second
+#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
+#   received_until the same, or else a time by which it has received everything
+sql_progress() {
+  cat <<'SQL'
+    WITH applied AS (
+        SELECT c.roident, max(c.timestamp) AS at
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(greatest(next - 100000, 3), next) AS id,
+          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+        WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
+    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
+      'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
+      'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
+      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
+      'received_until', coalesce(extract(epoch FROM coalesce(a.at,
+        greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
+    FROM spock.subscription s
+    JOIN spock.node n ON n.node_id = s.sub_origin
+    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
+    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
+    LEFT JOIN applied a ON a.roident = n.node_id
+SQL
+}
+
+# == swarm/build-swarm-requests.jq
+
+# Reads a database's resources, and prints KIND NAME BODY for each network and service that is not in the lines of
+# $networks and $services. A network keeps its subnet, which pg_hba.conf depends on. A service gets its host's new
+# node id from $nodes and the network's name, and no replica if its instance is in the lines of $stopped.
+jq_build_swarm_requests() {
+  jq '
+    def listed($lines): IN($lines / "\n" | .[]);
+
+    [.["swarm.network"][]? | select(.network_id != "")] as $stored
+    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
+    | ($stored[] | select(.name | listed($networks) | not)
+        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
+          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
+        | "network \(.Name) \(tojson)"),
+      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
+        | select(.Name and (.Name | listed($services) | not))
+        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
+        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
+        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
+        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
+        | "service \(.Name) \(tojson)")' "$@"
+}
+
+# == swarm/list-query-options.jq
+
+# Reads an instance's service, and prints the arguments for another one on the same node, with its networks, its
+# certificates and its image.
+jq_list_query_options() {
+  jq '
+    .[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image' "$@"
+}
+
+# == sync-event.sql
+
+# Sends a message to every subscriber, and returns its position. It holds no user data.
+# Writes: a message in the WAL
+sql_sync_event() {
+  cat <<'SQL'
+    SELECT spock.sync_event() - '0/0'
+SQL
+}
+
+# ==== 11. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
+# itself has shown which one has the most commits.
+#
+# Sets: RESUMED
+# State in plan-recovery/, on disk or in etcd: holds, promotions, quarantine, repairs
+
+# == promotion-hold.sh
+# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+#
+# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
+# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
+# Prints the scopes that etcd or this host's disk lists as held.
+list_recorded_holds() {
+  local file
+  {
+    get_keys_below plan-recovery/holds/ | jq -r 'keys[]' || return
+    for file in plan-recovery/holds/*:*; do
+      if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+    done
+  } | sort -u
+}
+
+# == quarantine.sh
+# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
+#
+# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
+# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
+
 # Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
 get_quarantined_instances() {
   local records
   records=$(get_keys_below plan-recovery/quarantine/) || return
   if [[ "${records}" == '{}' ]]; then return 0; fi
-  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+  { echo "${records}" && get_instances; } | jq -c '. as $records | input[] | $records[.id] as $record
     | select($record and $record.created_at == .created_at) | . + $record'
 }
+
+# The note waits in etcd until verification on the recovery host lists it.
+note_missing_rows() {
+  local database="$1" subject="$2" note="$3"
+  # Change: etcdctl put plan-recovery/repairs/<instance> ...
+  run etcdctl_timed put "plan-recovery/repairs/${database}/${subject}" "${note}"
+  warn "${note}"
+}
+
+# == slots.sh
+# Keeps a promotion from costing the other Spock nodes rows that are written after it.
+#
+# A subscriber may have received more of the old primary than the replica has. It would resume at that position, and skip
+# what the new primary writes before it. So the replica's slots are parked under other names, which keeps their WAL and
+# keeps subscribers out. Each gets its slot back once it has been checked, however much later its host returns.
+#
+# plan-recovery/promotions/NODE records what is left to do:
+#   read_only     the instances that accept no writes until they have all their slots
+#   is_promoted   the promotion has been seen
+#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots
+
+get_promotion() {
+  local scope="$1"
+  local record
+  record=$(read_etcd get --print-value-only "plan-recovery/promotions/${scope}") || return
+  echo "${record:-null}"
+}
+
+save_promotion() {
+  local scope="$1" record="$2"
+  if jq -e '.is_promoted and .peers == {} and .read_only == []' <<<"${record}" >/dev/null; then
+    # Change: etcdctl del plan-recovery/promotions/<node>
+    run etcdctl_timed del "plan-recovery/promotions/${scope}"
+  else
+    # Change: etcdctl put plan-recovery/promotions/<node>
+    run etcdctl_timed put "plan-recovery/promotions/${scope}" <<<"${record}"
+  fi
+}
+
+# ALTER SYSTEM has to be the only statement of its query.
+set_read_only() {
+  local database="$1" instance="$2" value="$3"
+  local sql
+  if [[ "${value}" == 'on' ]]; then sql=$(sql_refuse_writes); else sql=$(sql_accept_writes); fi
+  # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary has its slots)
+  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null || return
+  sql=$(sql_reload_settings)
+  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null
+}
+
+# A slot can only be created on a primary, and misses whatever was written before. Leaves the node read-only if that fails.
+open_promoted_node() {
+  local scope="$1"
+  local database="${scope%%:*}" record name missing sql instances instance
+  record=$(get_promotion "${scope}")
+  if jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
+  if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_primary "${scope}"; then
+    warn "${scope} has no primary yet. Check its Patroni log, then run bash recover.sh again"
+    return 0
+  fi
+  name=$(get_database "${database}" | jq -r .spec.database_name) || die_unreadable "${database}"
+  missing=$(jq -c '.peers | map_values(select(.has_slot | not)) | keys' <<<"${record}")
+  sql=$(sql_create_parked_slots peers="${missing}")
+  # Rarely: the replica has no copy of a slot yet
+  # Change: psql SELECT pg_create_logical_replication_slot(...)
+  run query_instance "${database}" "${LAST_STATE#primary }" "${name}" "${sql}" </dev/null
+  instances=$(jq -r '.read_only[]' <<<"${record}")
+  for instance in ${instances}; do
+    # Rarely: the replica has no copy of a slot yet
+    set_read_only "${database}" "${instance}" off || die 75 "could not make ${instance} writable again" \
+      'start it, then run this script again'
+  done
+  record=$(jq -c '.is_promoted = true | .read_only = []' <<<"${record}")
+  save_promotion "${scope}" "${record}"
+}
+
+# Prints `primary` and the instance that has the leader key, once Postgres confirms it.
+probe_primary() {
+  local scope="$1"
+  local leader
+  leader=$(etcdctl_timed get --print-value-only "/patroni/${scope}/leader") || leader=''
+  get_instance_state "${scope%%:*}" "${leader:-none}" postgres \
+    | jq -r --arg leader "${leader}" 'if .is_primary then "primary \($leader)" else "not promoted" end'
+}
+
+# == subscribers.sh
+# Compares a promoted node with each of its peers, notes the rows that either lacks, and gives the peer its slot back.
+
+# Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
+finish_promotions() {
+  local scopes scope pairs peer own theirs name
+  local -a RESUMED=()
+  scopes=$(list_promotions)
+  for scope in ${scopes}; do open_promoted_node "${scope}"; done
+  pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
+  if [[ -z "${pairs}" ]]; then return 0; fi
+  while read -r scope peer own theirs name; do
+    resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+  done <<<"${pairs}"
+  # Only now can a promoted node receive anything from a peer that was promoted too.
+  while read -r scope peer own theirs name; do
+    if ! is_one_of "${scope}:${peer}" "${RESUMED[@]}"; then continue; fi
+    check_provider "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+  done <<<"${pairs}"
+}
+
+# Prints the nodes that have been given a primary, and have peers left to check.
+list_promotions() {
+  local scopes holds
+  scopes=$(get_keys_below plan-recovery/promotions/ | jq -r 'keys[]')
+  if [[ -z "${scopes}" ]]; then return 0; fi
+  holds=$(list_recorded_holds)
+  grep -vxF -f <(echo "${holds:-none}") <<<"${scopes}" || true
+}
+
+# Prints a line for each peer of a promoted node that answers or has been removed: see jq_list_peers.
+list_peers() {
+  local scope="$1"
+  local database="${scope%%:*}" database_file="${SCRATCH}/promoted.json" record
+  record=$(get_promotion "${scope}")
+  if ! jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
+  if ! get_database "${database}" >"${database_file}"; then
+    warn "could not read database ${database}, so the other nodes do not receive the changes of ${scope} yet"
+    return 0
+  fi
+  poll_until "${DEADLINE_FRESH}" "the nodes of ${database} on ${HOST}" ready probe_local_nodes "${scope}" || true
+  jq_list_peers -nr --arg node "${scope#*:}" - "${database_file}" "${SCRATCH}/profiles-${scope}" <<<"${record}"
+}
+
+# Prints ready once the promoted node answers, and so does every node that has an instance here and is not held.
+probe_local_nodes() {
+  local scope="$1"
+  local holds
+  holds=$(list_recorded_holds)
+  get_profiles "${scope%%:*}" "${SCRATCH}/promoted.json" >"${SCRATCH}/profiles-${scope}" || return
+  jq_list_silent_nodes -nr --arg node "${scope#*:}" --arg host "${HOST}" --rawfile holds <(echo "${holds}") \
+    "${SCRATCH}/promoted.json" "${SCRATCH}/profiles-${scope}"
+}
+
+resume_subscriber() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
+  local database="${scope%%:*}" node="${scope#*:}" sql progress slot=''
+  if [[ "${theirs}" != 'removed' ]]; then
+    sql=$(sql_progress)
+    progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}")
+    if [[ "${progress}" == 'null' ]]; then return 0; fi
+    slot=$(jq -r --arg node "${node}" '.[$node].slot // empty' <<<"${progress}")
+  fi
+  # A peer that has its slot has been checked, or has been added again.
+  if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" \
+    'any(.[$node].slots[]; . == $slot)' "${SCRATCH}/profiles-${scope}" >/dev/null; then
+    check_subscriber "$@" "${progress}"
+  fi
+  sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
+  # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a subscriber its slot back)
+  run query_instance "${database}" "${own}" "${name}" "${sql}"
+  RESUMED+=("${scope}:${peer}")
+}
+
+check_subscriber() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
+  local database="${scope%%:*}" node="${scope#*:}" state after before
+  state=$({ get_promotion "${scope}" && echo "${progress}"; } \
+    | jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}")
+  if jq -e .is_ahead <<<"${state}" >/dev/null; then
+    note_missing_rows "${database}" "${node}-${peer}-ahead" \
+      "${node} lacks its last rows from before its promotion, which only ${peer} has received"
+  elif jq -e '.has_slot | not' <<<"${state}" >/dev/null; then
+    after=$(jq -r .received_until <<<"${state}")
+    before=$(jq -r .last_commit <<<"${state}")
+    note_undelivered_rows "${database}" "${name}" "${node}" "${own}" "${peer}" "${after}" "${before}"
+  fi
+  move_subscription "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
+}
+
+move_subscription() {
+  local database="$1" peer="$2" name="$3" own="$4" theirs="$5" state="$6"
+  local fields slot position time sql exact='null'
+  fields=$(jq -r '"\(.slot) \(.position) \(.time)"' <<<"${state}")
+  read -r slot position time <<<"${fields}"
+  if [[ "${time}" != 'null' ]]; then
+    sql=$(sql_find_resume_position peer="${peer}" time="${time}")
+    # Change: psql SELECT pg_current_xact_id() (an empty transaction)
+    exact=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
+  fi
+  if [[ "${exact}" != 'null' ]]; then position="${exact}"; fi
+  sql=$(sql_move_subscription slot="${slot}" position="${position}")
+  # Irreversible: psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary)
+  run query_instance "${database}" "${theirs}" "${name}" "${sql}"
+}
+
+# A provider does not send again what the old primary has confirmed, even if the replica never got it.
+check_provider() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
+  local database="${scope%%:*}" record received_until sql resumed_at
+  record=$(get_promotion "${scope}")
+  if [[ "${theirs}" != 'removed' ]]; then
+    catch_up "${database}" "${name}" "${peer}" "${theirs}" "${own}" || return 0
+    received_until=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
+    sql=$(sql_first_applied provider="${peer}" after="${received_until}")
+    resumed_at=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
+    if [[ "${resumed_at}" == 'null' ]]; then return 0; fi
+    note_undelivered_rows "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" \
+      "${received_until}" "${resumed_at//\"/}"
+  fi
+  record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
+  save_promotion "${scope}" "${record}"
+}
+
+# Notes it if a provider has replicated rows from between two times, in which a subscriber has received nothing.
+note_undelivered_rows() {
+  local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
+  local sql answer
+  sql=$(sql_has_own_rows after="${after}" before="${before}")
+  answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  if [[ "${answer}" == 'false' ]]; then return 0; fi
+  if [[ "${answer}" == 'true' ]]; then answer='lacks'; else answer='may lack'; fi
+  note_missing_rows "${database}" "${subscriber}-${provider}-behind" \
+    "${subscriber} ${answer} rows that ${provider} wrote shortly before a promotion"
+}
+
+# == accept-writes.sql
+
+# Undoes refuse-writes.sql.
+# Writes: postgresql.auto.conf
+sql_accept_writes() {
+  cat <<'SQL'
+    ALTER SYSTEM RESET default_transaction_read_only
+SQL
+}
+
+# == compare-subscriber.jq
+
+# Reads the record of the promotion of $node, and the progress of $peer. Prints the state of its subscription:
+#   time       of the last commit that both have, or null if it has applied none recently
+#   position   where it can resume without skipping anything
+jq_compare_subscriber() {
+  jq '
+    input.peers[$peer] as $promotion | input[$node]
+    | ((.last_applied // 0 | tonumber) > ($promotion.last_commit | tonumber)) as $has_later_commits
+    | {slot, received_until, has_slot: $promotion.has_slot, last_commit: $promotion.last_commit,
+      is_ahead: ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)),
+      time: (if $has_later_commits then $promotion.last_commit else .last_applied end),
+      position: ([.lsn, $promotion.position] | min)}' "$@"
+}
+
+# == create-parked-slots.sql
+
+# Creates a parked slot for each of these nodes that has none.
+# Writes: pg_create_logical_replication_slot
+sql_create_parked_slots() {
+  fill_sql "$@" <<'SQL'
+    SELECT pg_create_logical_replication_slot(('plan_recovery_' || peer)::name, 'spock_output')
+    FROM jsonb_array_elements_text(:'peers') AS peer
+    WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || peer)
+SQL
+}
+
+# == find-resume-position.sql
+
+# The position after the last commit from before the promotion that a subscriber has applied. Its own position cannot be
+# trusted: after a crash it is too low, and an old copy of the slot would then send rows twice. Spock searches the WAL
+# up to a later commit, so there has to be one.
+# Writes: an empty transaction
+sql_find_resume_position() {
+  fill_sql "$@" <<'SQL'
+    BEGIN;
+    SELECT pg_current_xact_id();
+    COMMIT;
+    SELECT spock.get_lsn_from_commit_ts(('plan_recovery_' || :'peer')::name, to_timestamp(:'time')) - '0/0'
+SQL
+}
+
+# == first-applied.sql
+
+# The moment before the first commit that this node has applied from a provider after a time. If there is none, it is a
+# moment ago, when the node had just caught up.
+sql_first_applied() {
+  fill_sql "$@" <<'SQL'
+    SELECT to_jsonb(extract(epoch FROM coalesce(min(c.timestamp) - interval '1 us', now() - interval '5 s'))::text)
+    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+      generate_series(greatest(next - 1000000, 3), next) AS id,
+      pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+    WHERE c.roident = (SELECT node_id FROM spock.node WHERE node_name = :'provider')
+      AND extract(epoch FROM c.timestamp) > :'after'
+SQL
+}
+
+# == has-own-rows.sql
+
+# Whether this node has replicated rows that it committed after one time and up to another. Tables are read only
+# if it committed anything then, and for rows that have not been changed since.
+sql_has_own_rows() {
+  fill_sql "$@" <<'SQL'
+    SET plan.after = :'after';
+    SET plan.before = :'before';
+    SET plan.found = 'false';
+    DO $$ DECLARE ids xid[]; member record; has_rows boolean;
+    BEGIN
+      SELECT array_agg(id::text::xid8::xid) INTO ids
+      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(greatest(next - 1000000, 3), next) AS id,
+        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+      WHERE c.roident = 0 AND extract(epoch FROM c.timestamp) > current_setting('plan.after')::numeric
+        AND extract(epoch FROM c.timestamp) <= current_setting('plan.before')::numeric;
+      FOR member IN SELECT set_reloid, pg_get_expr(set_row_filter, set_reloid) AS filter
+        FROM spock.replication_set_table WHERE ids IS NOT NULL
+      LOOP
+        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s WHERE xmin = ANY ($1) AND %s)',
+          member.set_reloid, coalesce(member.filter, 'true')) INTO has_rows USING ids;
+        IF has_rows THEN PERFORM set_config('plan.found', 'true', false); RETURN; END IF;
+      END LOOP;
+    END $$;
+    SELECT current_setting('plan.found')
+SQL
+}
+
+# == list-peers.jq
+
+# Reads the record of the promotion of $node, its database and the profiles. Prints a line for each peer that can be dealt
+# with now: the promoted node's scope, the peer, the primary of each or `removed`, and the database's name in Postgres.
+jq_list_peers() {
+  jq '
+    input as $record | input as {$id, $spec} | input as $profiles
+    | $record.peers | keys[] | select($profiles[$node] and ($profiles[.] or (IN($spec.nodes[].name) | not)))
+    | "\($id):\($node) \(.) \($profiles[$node].instance) \($profiles[.].instance // "removed") \($spec.database_name)"' "$@"
+}
+
+# == list-silent-nodes.jq
+
+# Reads a database and the profiles of its nodes. Prints ready, or which of $node and the nodes on $host do not answer.
+jq_list_silent_nodes() {
+  jq '
+    input as $database | input as $profiles
+    | [$node, ($database.instances[]? | select(.host_id == $host).node_name)] | unique
+    | map(select($profiles[.] or IN("\($database.id):\(.)"; $holds / "\n" | .[]) | not))
+    | if . == [] then "ready" else "no primary of \(join(", ")) answers" end' "$@"
+}
+
+# == move-subscription.sql
+
+# Makes a subscription resume at another position. Its worker holds the origin for a moment each time it tries to connect.
+# Writes: pg_replication_origin_advance
+sql_move_subscription() {
+  fill_sql "$@" <<'SQL'
+    SET plan.slot = :'slot';
+    SET plan.position = :'position';
+    DO $$ BEGIN
+      FOR attempt IN REVERSE 200..0 LOOP
+        BEGIN
+          PERFORM pg_replication_origin_advance(current_setting('plan.slot'),
+            '0/0'::pg_lsn + current_setting('plan.position')::numeric), pg_current_xact_id();
+          RETURN;
+        EXCEPTION WHEN object_in_use THEN
+          IF attempt = 0 THEN RAISE; END IF;
+          PERFORM pg_sleep(0.1);
+        END;
+      END LOOP;
+    END $$
+SQL
+}
+
+# == refuse-writes.sql
+
+# Keeps ordinary clients from writing, also after a promotion or a restart.
+# Writes: postgresql.auto.conf
+sql_refuse_writes() {
+  cat <<'SQL'
+    ALTER SYSTEM SET default_transaction_read_only = on
+SQL
+}
+
+# == reload-settings.sql
+
+# Puts changed settings into force.
+sql_reload_settings() {
+  cat <<'SQL'
+    SELECT pg_reload_conf()
+SQL
+}
+
+# == unpark-slot.sql
+
+# Gives a parked slot the name that its subscriber asks for. Without a name, it is only dropped.
+# Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
+sql_unpark_slot() {
+  fill_sql "$@" <<'SQL'
+    SELECT pg_copy_logical_replication_slot(slot_name, :'slot') FROM pg_replication_slots
+    WHERE slot_name = 'plan_recovery_' || :'peer' AND :'slot' <> ''
+      AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = :'slot');
+    SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || :'peer'
+SQL
+}
+
+# ==== 12. Replacement =================================================================================================
+# Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
+# surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
+#
+# State in plan-recovery/, on disk or in etcd: repairs, retired
+
+# == opening.sh
+# A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf. The second,
+# the opening, takes the rule out again and adds what had to wait:
+#   services   they cannot start while their node rejects them
+#   replicas   see back_up_before_replicas
+
+# The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
+get_closing_rule() { echo 'host all all all reject # closed by plan-recovery until this node is verified'; }
+
+# Prints the closed nodes, separated by commas. The API stores a spec before it applies it, so a node also counts as
+# closed from the moment the opening is sent until it has succeeded.
+get_closed_nodes() {
+  local record_file="$1" database_file="$2"
+  local rule
+  rule=$(get_closing_rule)
+  jq -nr --arg rule "${rule}" 'input.closed as $closed
+    | [input.spec.nodes[] | select(IN(.pg_hba_conf[]?; $rule) or IN(.name; $closed[]?)).name] | join(",")' \
+    "${record_file}" "${database_file}"
+}
+
+# == re-add.sh
+# Gives a replaced host its database nodes, replicas and supporting services back.
 
 # Prints what host removals have left to do for a database, one item per line.
 list_missing_redundancy() {
@@ -1882,15 +2920,12 @@ list_missing_redundancy() {
   local retired
   retired=$(etcdctl_timed get --prefix --keys-only plan-recovery/retired/) || return
   get_removal_record "${database}" "${database_file}" \
-    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg retired "${retired}" '
-      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
-      | (($removed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
-          | "\(.) was removed: once it has joined again, run bash recover.sh here"),
-        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
-          | "Patroni does not know etcd member \(.): run bash recover.sh here"),
-        (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
-          | "\(.) has no backup yet: run bash recover.sh here")'
+    | jq_list_missing_redundancy -r --slurpfile database "${database_file}" --arg voters "${voters}" \
+      --arg retired "${retired}"
 }
+
+# == removal.sh
+# Removes a permanently lost host from its databases and from the cluster.
 
 # Verification repeats the note until the operator deletes its file.
 add_repair_note() {
@@ -1899,141 +2934,43 @@ add_repair_note() {
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
 }
 
+# == updates.sh
+# Updates databases through the API: several at a time, and each update only once.
+
 wait_for_job_slot() {
   while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
 }
 
-# Prints jq definitions that judge one node's instances. Each finding has a text and one of these kinds:
-#   problem      it is broken
-#   unknown      it could not be verified
-#   excused      it could not be verified, for a reason that the operator knows of
-# A finding with `repair` also means that rows may be missing, even after its cause has been fixed. One that
-# `is_final` is reported at once, because waiting could only hide it.
-get_instance_rules() {
-  # shellcheck disable=SC2016  # jq variables
-  printf '%s\n' '
-    def problem($text): {kind: "problem", $text};
-    def unknown($text): {kind: "unknown", $text};
-    def excused($text): {kind: "excused", $text};
-    def listed($ids): IN(.id; $ids / "\n" | .[]);
+# == list-missing-redundancy.jq
 
-    def judge_silence($has_primary):
-      if listed($quarantined) then problem("\(.id) is waiting for its data to be checked: run bash recover.sh on \(.host_id)")
-      elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
-      elif listed($failed) then excused("\(.id) had failed before the recovery")
-      elif listed($lost) and $has_primary then
-        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --writes-paused")
-      elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
-      elif .status | IN("available", "backing_up") then
-        unknown("could not query \(.id) from \($host): plan-recovery/log says why")
-      else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
-
-    def judge_replica($primary):
-      if .is_contained == false then
-        problem("\(.id) has commits that its primary \($primary.id) lacks: see Databases in the manual")
-        + {is_final: true, repair: "\(.id) had commits that its primary \($primary.id) lacked"}
-      elif IN(.id; $primary.state.replicas[]) | not then
-        problem("\(.id) does not stream from \($primary.id): check Patroni on \(.host_id)")
-      elif .has_caught_up == false then problem("\(.id) lacks the latest commits of \($primary.id): it may be catching up")
-      elif .is_contained and .has_caught_up then empty
-      else unknown("could not compare the commits of \(.id) and \($primary.id)") end;
-
-    def judge_archiving:
-      if .state.is_archiving | not then problem("\(.id) has backups, but its archive_command does not run pgBackRest")
-      elif .archived == false then problem("\(.id) cannot archive its WAL: check its Postgres log and its repository")
-      elif .archived then empty
-      else unknown("could not tell whether \(.id) archives its WAL") end;'
+# Reads the removal record of $database, and prints what is left to do.
+jq_list_missing_redundancy() {
+  jq '
+    ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
+    | (.hosts | with_entries(select(.value.is_postponed)) | keys) as $postponed
+    | (($removed - $postponed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
+        | "\(.) was removed: once it has joined again, run bash recover.sh here"),
+      ($postponed[] | "\(.) is waiting for its replicas or services: run bash recover.sh here"),
+      (select(.voters) | ($voters / "\n" - .voters - $removed)[]
+        | "Patroni does not know etcd member \(.): run bash recover.sh here"),
+      (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
+        | "\(.) has no backup yet: run bash recover.sh here")' "$@"
 }
 
-# Prints jq definitions that judge the replication between primaries.
-get_replication_rules() {
-  # shellcheck disable=SC2016  # jq variables
-  printf '%s\n' '
-    def judge_subscription($provider; $had_failed):
-      $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
-      | "replication from \($from) to \($to)" as $subject
-      | if all(., $provider; .state.has_spock) | not then problem("\($subject) is missing, because Spock is not installed")
-        elif .spock and $subscription == null then
-          if $had_failed then excused("\($subject) is missing") else problem("\($subject) is missing: update the database") end
-        elif .spock and .received and $provider.spock and $provider.sync_event | not then unknown("could not test \($subject)")
-        elif IN($subscription.slot; $provider.spock.slots[]) | not then
-          problem("\($subject) is down, because \($from) has no slot \($subscription.slot): see Databases in the manual")
-          + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
-        elif .spock.progress[$from].lsn > $provider.sync_event then
-          problem("\($to) is ahead of the WAL of \($from), and skips its changes: see Databases in the manual")
-          + {is_final: true, repair: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"}
-        elif .received[$from].lsn < $provider.first_sync_event then
-          problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
-        else {kind: "proven"} end;
+# ==== 13. Verification ================================================================================================
+# Asks every instance for evidence that its database is whole, and prints the final table.
+#
+# Sets: DATABASE_ROWS
+# State in $RUN_DIR: failed-before, from-backup
+# State in plan-recovery/, on disk or in etcd: holds, log, promotions, repairs
 
-    # A table that is replicated anywhere must be in the same sets everywhere.
-    def judge_tables:
-      map(select(.spock)) | ([.[].spock.tables[]] | unique) as $all
-      | .[] | .node_name as $node | ($all - .spock.tables) | select(. != [])
-      | (.[:3] | map("\(.name) (\(.set))") | join(", ")) + (if length > 3 then " and \(length - 3) more" else "" end)
-      | problem("\($node) does not replicate \(.) as other nodes do: see spock.tables, and spock.repset_add_table")
-        + {repair: "other nodes may be missing rows of \($node), which did not replicate \(.)"};'
-}
-
-# Reads a database and then its evidence, and prints its row of the table. Each argument lists ids, one per line.
-assess_database() {
-  local failed_before="$1" stopped="$2" lost="$3" quarantined="$4" held="$5"
-  local rules
-  rules=$(get_instance_rules && get_replication_rules)
-  # shellcheck disable=SC2016  # jq variables
-  jq -nc --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" \
-    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${rules}"'
-    def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
-    def texts($kind): map(select(.kind == $kind).text);
-
-    input | . as $database | input as $evidence
-    | [.instances[]? | {id, host_id, node_name, error, status: .state} + $evidence[.id]] as $instances
-    | ($instances | map(select(.state.is_primary))) as $primaries
-    | (.state == "failed" and listed($failed)) as $had_failed
-    | [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)
-      | judge_subscription($provider; $had_failed)] as $subscriptions
-    | [$instances[] | select(.state and (.state.is_primary | not)) | .node_name as $node
-      | first($primaries[] | select(.node_name == $node)) as $primary | [judge_replica($primary)]] as $replicas
-
-    | def judge_node:
-        .name as $node | ($instances | map(select(.node_name == $node))) as $members
-        | ($primaries | map(select(.node_name == $node))) as $own
-        | if {id: "\($database.id):\($node)"} | listed($held) then
-            problem("\($node) is held without a primary: run bash recover.sh, which says what it is waiting for")
-          elif $members == [] and $had_failed then empty
-          elif ($own | length) > 1 or ($own == [] and all($members[]; .state)) then
-            problem("\($node) has \($own | length) primaries: check patronictl list on its hosts")
-          elif $own == [] and any($members[]; .state) then unknown("no instance of \($node) that answers is a primary")
-          elif .backup_config // $database.spec.backup_config then $own[] | judge_archiving
-          else empty end;
-      # Since Control Plane 0.11, a stopped instance makes its database degraded.
-      def judge_status:
-        if $had_failed then excused("the database had failed before the recovery")
-        elif .state == "available" or (.state == "degraded" and any($instances[]; .state | not)) then
-          .service_instances[]? | select(.state != "running")
-          | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
-        else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
-
-    [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
-      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries | judge_tables)] as $findings
-    | (.spec.nodes | length) as $nodes
-    | {
-      id,
-      primaries: ($primaries | length | ratio($nodes)),
-      replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
-      replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
-      down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
-      problems: ($findings | texts("problem")),
-      unknowns: ($findings | texts("unknown")),
-      excuses: ($findings | texts("excused")),
-      is_final: any($findings[]; .is_final),
-      new_repairs: [$findings[].repair | values]
-    }'
-}
+# == proof.sh
+# Asks the instances of a database for proof that it is whole. An answer is null if the instance gave none.
 
 # Prints the evidence about a database, given the API's description of it, as {ID: {SUBJECT: ANSWER}}:
-#   state          see get_state_query
-#   spock          of a primary: see get_spock_query
+#   state          see sql_instance_state
+#   spock          of a primary: see sql_node_profile
+#   progress       of a primary: see sql_progress
 #   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
 #   received       of a primary: how far it has got in the WAL of each other node since
 #   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
@@ -2049,7 +2986,7 @@ collect_evidence() {
   : >>"${SCRATCH}/evidence-${database}/none"
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")
-  sql=$(get_state_query)
+  sql=$(sql_instance_state)
   ask_instances "${database}" "${instances}" state "${name}" "${sql}"
   primaries=$(get_evidence "${database}" | jq -r 'to_entries[] | select(.value.state.is_primary).key')
   if jq -e '.spec.nodes | length > 1' "${database_file}" >/dev/null; then
@@ -2077,28 +3014,9 @@ add_evidence() {
     >>"${SCRATCH}/evidence-${database}/${instance}"
 }
 
-# A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
-# because on a busy database the others never reach the newest.
 get_evidence() {
   local database="$1"
-  jq -sc 'reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
-    | .[$key].first_sync_event //= $value.sync_event
-    | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' \
-    "${SCRATCH}/evidence-${database}"/*
-}
-
-# Prints SQL that returns a node's replicated tables with their sets, its subscriptions with the slot that each needs on
-# its provider, its own usable slots, and its progress.
-get_spock_query() {
-  local progress
-  progress=$(sql_progress)
-  echo "SELECT jsonb_build_object(
-    'tables', ARRAY(SELECT jsonb_build_object('name', format('%I.%I', nspname, relname), 'set', set_name)
-      FROM spock.tables WHERE set_name IS NOT NULL),
-    'subscriptions', (SELECT jsonb_object_agg(node_name, jsonb_build_object('slot', sub_slot_name))
-      FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
-    'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
-    'progress', (${progress}))"
+  jq_merge_evidence -sc "${SCRATCH}/evidence-${database}"/*
 }
 
 # Each node sends a sync event, which writes no user data, and every other node must get past it. Their positions are
@@ -2106,9 +3024,13 @@ get_spock_query() {
 collect_replication_evidence() {
   local database="$1" name="$2" primaries="$3"
   local sql
-  sql=$(get_spock_query)
+  sql=$(sql_node_profile)
   ask_instances "${database}" "${primaries}" spock "${name}" "${sql}"
-  ask_instances "${database}" "${primaries}" sync_event "${name}" "SELECT spock.sync_event() - '0/0'"
+  sql=$(sql_progress)
+  ask_instances "${database}" "${primaries}" progress "${name}" "${sql}"
+  sql=$(sql_sync_event)
+  # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
+  ask_instances "${database}" "${primaries}" sync_event "${name}" "${sql}"
   sql=$(sql_progress)
   ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
 }
@@ -2118,10 +3040,7 @@ collect_replica_evidence() {
   local database_file="$1"
   local database pairs primary replica primary_commits replica_commits
   database=$(jq -r .id "${database_file}")
-  pairs=$(get_evidence "${database}" | jq -r --slurpfile database "${database_file}" '. as $evidence
-    | $database[0].instances // [] | map(. + $evidence[.id] | select(.state | objects)) | group_by(.node_name)[]
-    | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
-    | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"')
+  pairs=$(get_evidence "${database}" | jq_pair_replicas -r --slurpfile database "${database_file}")
   if [[ -z "${pairs}" ]]; then return 0; fi
   while read -r primary replica primary_commits replica_commits; do
     probe_commits "${database}" "${replica}" "${primary_commits}" \
@@ -2147,17 +3066,22 @@ collect_archive_evidence() (
 # Prints true, false or null.
 prove_archiving() {
   local database="$1" instance="$2"
-  local segment
-  segment=$(ask_instance "${database}" "${instance}" postgres 'SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))')
+  local sql segment
+  sql=$(sql_close_wal_segment)
+  # Change: psql SELECT pg_switch_wal() (even in a dry run)
+  segment=$(ask_instance "${database}" "${instance}" postgres "${sql}")
   if [[ "${segment}" == 'null' ]]; then
     echo null
     return
   fi
-  poll_until "${DEADLINE_ETCD}" "${instance} to archive its WAL" 'true' ask_instance "${database}" "${instance}" postgres \
-    "SELECT to_jsonb(NOT EXISTS (SELECT FROM pg_ls_archive_statusdir()
-      WHERE name LIKE '%.ready' AND name <= '${segment//\"/}.ready'))" || true
+  sql=$(sql_is_archived segment="${segment//\"/}")
+  poll_until "${DEADLINE_ETCD}" "${instance} to archive its WAL" 'true' \
+    ask_instance "${database}" "${instance}" postgres "${sql}" || true
   echo "${LAST_STATE}"
 }
+
+# == report.sh
+# Prints the final table of the databases, and fails if one is broken.
 
 # Prints the repair notes of a database: those in its file, and the new ones in its row.
 list_repairs() {
@@ -2171,6 +3095,18 @@ list_repairs() {
     END { if (NR) print "copy the missing rows, between nodes with pgEdge ACE (table-diff, then table-repair), then delete " file }'
 }
 
+# This is no part of get_database_row, whose verdict decides whether a node is opened. recover.sh finds its work in the
+# removal record, so it needs to be told of a rule that somebody has put back into the spec.
+add_closed_nodes() {
+  local database="$1" row="$2"
+  local file="${SCRATCH}/sampled-${database}.json" record closed command='bash recover.sh'
+  record=$(retry_once get_removal_record "${database}" "${file}") || return
+  closed=$(get_closed_nodes - "${file}" <<<"${record}") || return
+  if ! jq -e '.closed[0]' <<<"${record}" >/dev/null; then command+=" --database ${database}"; fi
+  jq -c --arg closed "${closed}" --arg command "${command}" \
+    '.problems += ($closed / "," | map("\(.) is closed to clients since it was copied: run \($command)"))' <<<"${row}"
+}
+
 # Prints the rows of the final table.
 build_database_report() {
   local rows row database voters remote_notes follow_ups repairs unknown advice
@@ -2178,12 +3114,14 @@ build_database_report() {
   if [[ -n "${rows}" ]]; then
     voters=$(get_voters)
     remote_notes=$(get_keys_below plan-recovery/repairs/)
+    rows=$({ get_keys_below plan-recovery/promotions/ && echo "${rows}"; } | jq_add_unfinished_promotions -nc)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
       follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
         || die_etcd_unreadable
-      row=$(jq -c --argjson notes "${remote_notes}" \
-        '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
+      row=$(jq -c '.id as $id | .new_repairs += [input | to_entries[] | select(.key | startswith("\($id)/")).value]' \
+        <<<"${row} ${remote_notes}")
+      row=$(add_closed_nodes "${database}" "${row}") || die_etcd_unreadable
       repairs=$(list_repairs "${row}")
       jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
         '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
@@ -2195,19 +3133,6 @@ build_database_report() {
     advice=$(describe_created_database "${database}")
     jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
   done
-}
-
-# Formats the rows on standard input, with one line for each thing that is left to do.
-format_database_table() {
-  jq -sr '
-    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-      (.[] | (.problems + .unknowns + .notes) as $items
-        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
-          elif .needs_repair then "REPAIR" else "ok" end,
-          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
-          ($items[1:][] | ["", "", "", "", "", .]))]
-    | (transpose | map(map(length) | max + 2)) as $widths
-    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
 }
 
 # Prints the final table, and sets DATABASE_ROWS.
@@ -2225,7 +3150,7 @@ report_databases() {
       .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
       else . end' <<<"${DATABASE_ROWS}")
   fi
-  table=$(format_database_table <<<"${DATABASE_ROWS}")
+  table=$(jq_format_database_table -sr <<<"${DATABASE_ROWS}")
   while IFS= read -r line; do info "${line}"; done <<<"${table}"
 }
 
@@ -2246,7 +3171,7 @@ save_repair_notes() {
   if [[ -z "${notes}" ]]; then return 0; fi
   while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
   # Notes from other hosts have now moved to the file, which the operator can delete.
-  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --arg saved "${notes}" \
+  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --rawfile saved <(printf '%s' "${notes}") \
     'to_entries[] | select(.value | inside($saved)).key')
   # Change: etcdctl del plan-recovery/repairs/<instance>
   for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
@@ -2275,10 +3200,14 @@ verify_databases() {
   require_healthy_databases
 }
 
+# == verification.sh
+# Verifies every database by what its instances answer. The API only says which instances there should be.
+
 # Prints the current row of a database. Fails if the API or etcd could not be read.
 get_database_row() {
   local database="$1"
-  local file="${SCRATCH}/sampled-${database}.json" evidence stopped='' lost='' quarantined='' held='' failed_before=''
+  local file="${SCRATCH}/sampled-${database}.json" evidence gaps
+  local stopped='' lost='' quarantined='' held='' failed_before=''
   if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
   get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
@@ -2291,15 +3220,29 @@ get_database_row() {
   fi
   evidence=$(collect_evidence "${file}") || return
   if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
-    held=$(get_keys_below plan-recovery/holds/ | jq -r 'keys[]') || return
+    held=$(get_keys_below plan-recovery/holds/ | jq -r --arg id "${database}" 'keys[] | select(startswith($id))') || return
   fi
   if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
     stopped=$(list_stopped_instances "${database}") || return
     lost=$(list_lost_instances "${database}") || return
-    quarantined=$(get_quarantined_instances | jq -r .id) || return
+    quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
   fi
-  cat -- "${file}" - <<<"${evidence}" \
-    | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
+  gaps=$(get_gaps "${database}" <<<"${evidence}") || return
+  jq_assess_database -nc --rawfile failed <(printf '%s' "${failed_before}") \
+    --arg stopped "${stopped}" --arg lost "${lost}" \
+    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${file}" - <<<"${evidence} ${gaps}"
+}
+
+# Reads the evidence about a database, and prints what its nodes lack: see jq_find_gaps.
+get_gaps() {
+  local database="$1"
+  local profiles
+  profiles=$(jq -c '[.[] | select(.state.is_primary).spock | values | {(.node): .}] | add // empty') || return
+  if [[ -z "${profiles}" ]]; then
+    echo '[]'
+  else
+    load_comparison "${database}" <<<"${profiles}" | jq_find_gaps -c
+  fi
 }
 
 # Writes the current row of each database to a file, several at a time. The file is empty if the row could not be read.
@@ -2348,6 +3291,207 @@ prove_databases() {
 
 die_unreadable_databases() {
   die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
+}
+
+# == add-unfinished-promotions.jq
+
+# Reads the records of unfinished promotions, and then rows of the table. Until then, nobody knows whether rows are missing.
+jq_add_unfinished_promotions() {
+  jq '
+    input as $records | inputs | .id as $id
+    | .unknowns += [$records | keys[] | . / ":" | select(.[0] == $id)
+      | "\(.[1]) has been promoted, and not yet compared with all other nodes: run bash recover.sh when they are up"]' "$@"
+}
+
+# == assess-database.jq
+
+# Reads a database, its evidence and its gaps, and prints its row of the final table. $failed, $stopped, $lost,
+# $quarantined and $held list ids, one per line.
+jq_assess_database() {
+  jq '
+    # Judges one node'\''s instances. Each finding has a text and one of these kinds:
+    #   problem      it is broken
+    #   unknown      it could not be verified
+    #   excused      it could not be verified, for a reason that the operator knows of
+    # A finding with `repair` also means that rows may be missing, even after its cause has been fixed. One that
+    # `is_final` is reported at once, because waiting could only hide it.
+    def problem($text): {kind: "problem", $text};
+    def unknown($text): {kind: "unknown", $text};
+    def excused($text): {kind: "excused", $text};
+    def listed($ids): IN(.id; $ids / "\n" | .[]);
+
+    def judge_silence($has_primary):
+      if listed($quarantined) then problem("\(.id) is waiting for its data to be checked: run bash recover.sh on \(.host_id)")
+      elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
+      elif listed($failed) then excused("\(.id) had failed before the recovery")
+      elif listed($lost) and $has_primary then
+        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --database \(.database_id)")
+      elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
+      elif .status | IN("available", "backing_up") then
+        unknown("could not query \(.id) from \($host): plan-recovery/log says why")
+      else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
+
+    def judge_replica($primary):
+      if .is_contained == false then
+        problem("\(.id) has commits that its primary \($primary.id) lacks: see Databases in the manual")
+        + {is_final: true, repair: "\(.id) had commits that its primary \($primary.id) lacked"}
+      elif IN(.id; $primary.state.replicas[]) | not then
+        problem("\(.id) does not stream from \($primary.id): check Patroni on \(.host_id)")
+      elif .has_caught_up == false then problem("\(.id) lacks the latest commits of \($primary.id): it may be catching up")
+      elif .is_contained and .has_caught_up then empty
+      else unknown("could not compare the commits of \(.id) and \($primary.id)") end;
+
+    def judge_archiving:
+      if .state.is_archiving | not then problem("\(.id) has backups, but its archive_command does not run pgBackRest")
+      elif .archived == false then problem("\(.id) cannot archive its WAL: check its Postgres log and its repository")
+      elif .archived then empty
+      else unknown("could not tell whether \(.id) archives its WAL") end;
+
+    # Judges the replication between primaries. A statement that the operator has to run ends its line.
+    def advise($node; $sql): "run on \($node): \($sql)";
+
+    def judge_subscription($provider; $had_failed):
+      $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
+      | "replication from \($from) to \($to)" as $subject
+      | if all(., $provider; .state.has_spock) | not then
+          problem("\($subject) is missing, because Spock is not installed: update the database")
+        elif .spock and $subscription == null then
+          if $had_failed then excused("\($subject) is missing") else problem("\($subject) is missing: update the database") end
+        elif .spock and .progress and .received and $provider.spock and $provider.sync_event | not then
+          unknown("could not test \($subject)")
+        elif IN("plan_recovery_\($to)"; $provider.spock.slots[]) then
+          problem("\($subject) is waiting for its position to be checked after a promotion: run bash recover.sh")
+        elif $subscription.is_enabled == false then
+          problem("\($subject) is disabled: " + advise($to; "SELECT spock.sub_enable(\u0027\($subscription.name)\u0027);"))
+        elif .progress[$from].lsn > $provider.sync_event then
+          ((.progress[$from].lsn - $provider.sync_event) / 16777216 + 1 | ceil) as $segments
+          | problem("\($to) is ahead of the WAL of \($from), and skips its changes: " + advise($from;
+            "SELECT pg_create_restore_point(\u0027skip\u0027), pg_switch_wal() FROM generate_series(1, \($segments));"))
+          + {is_final: true, repair: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"}
+        elif IN($subscription.slot; $provider.spock.slots[]) | not then
+          "\u0027\($subscription.slot)\u0027" as $slot
+          | problem("\($subject) is down, because \($from) has no slot \($subscription.slot): " + advise($from;
+            "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = \($slot); "
+            + "SELECT pg_create_logical_replication_slot(\($slot), \u0027spock_output\u0027);"))
+          + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
+        elif .received[$from].lsn < $provider.first_sync_event then
+          problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
+        else {kind: "proven"} end;
+
+    def judge_copies:
+      .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
+
+    # See find-gaps.jq. Waiting closes a gap only if a replicated statement was on its way.
+    def judge_gap:
+      problem(if .sql then "\(.text): \(advise(.node; .sql))" else .text end)
+      + {repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
+
+
+    def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
+    def texts($kind): map(select(.kind == $kind).text);
+
+    input | . as $database | input as $evidence | input as $gaps
+    | [.instances[]? | {id, host_id, node_name, error, status: .state, database_id: $database.id}
+      + $evidence[.id]] as $instances
+    | ($instances | map(select(.state.is_primary))) as $primaries
+    | (.state == "failed" and listed($failed)) as $had_failed
+    | [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)
+      | judge_subscription($provider; $had_failed)] as $subscriptions
+    | [$instances[] | select(.state and (.state.is_primary | not)) | .node_name as $node
+      | first($primaries[] | select(.node_name == $node)) as $primary | [judge_replica($primary)]] as $replicas
+
+    | def judge_node:
+        .name as $node | ($instances | map(select(.node_name == $node))) as $members
+        | ($primaries | map(select(.node_name == $node))) as $own
+        | if {id: "\($database.id):\($node)"} | listed($held) then
+            problem("\($node) is held without a primary: run bash recover.sh, which says what it is waiting for")
+          elif $members == [] and $had_failed then empty
+          elif ($own | length) > 1 or ($own == [] and all($members[]; .state)) then
+            problem("\($node) has \($own | length) primaries: check patronictl list on its hosts")
+          elif $own == [] and any($members[]; .state) then unknown("no instance of \($node) that answers is a primary")
+          elif .backup_config // $database.spec.backup_config then $own[] | judge_archiving
+          else empty end;
+      # Since Control Plane 0.11, a stopped instance makes its database degraded.
+      def judge_status:
+        if $had_failed then excused("the database had failed before the recovery")
+        elif .state == "available" or (.state == "degraded" and any($instances[]; .state | not)) then
+          .service_instances[]? | select(.state != "running")
+          | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
+        else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
+
+    [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
+      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies),
+      ($gaps[] | judge_gap)] as $findings
+    | (.spec.nodes | length) as $nodes
+    | {
+      id,
+      primaries: ($primaries | length | ratio($nodes)),
+      replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
+      replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
+      down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
+      problems: ($findings | texts("problem")),
+      unknowns: ($findings | texts("unknown")),
+      excuses: ($findings | texts("excused")),
+      is_final: any($findings[]; .is_final),
+      new_repairs: [$findings[].repair | values]
+    }' "$@"
+}
+
+# == close-wal-segment.sql
+
+# Closes the current WAL segment, and returns its name.
+# Writes: the rest of the segment
+sql_close_wal_segment() {
+  cat <<'SQL'
+    SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))
+SQL
+}
+
+# == format-database-table.jq
+
+# Formats an array of rows, with one line for each thing that is left to do.
+jq_format_database_table() {
+  jq '
+    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
+      (.[] | (.problems + .unknowns + .notes) as $items
+        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
+          elif .needs_repair then "REPAIR" else "ok" end,
+          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
+          ($items[1:][] | ["", "", "", "", "", .]))]
+    | (transpose | map(map(length) | max + 2)) as $widths
+    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add' "$@"
+}
+
+# == is-archived.sql
+
+# Whether the archiver has finished a segment and all earlier ones.
+sql_is_archived() {
+  fill_sql "$@" <<'SQL'
+    SELECT to_jsonb(NOT EXISTS (
+      SELECT FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND name <= :'segment' || '.ready'))
+SQL
+}
+
+# == merge-evidence.jq
+
+# Merges an array of answers. A later answer replaces an earlier one. The first sync event and the first commits of a
+# primary are kept as targets, because on a busy database the others never reach the newest.
+jq_merge_evidence() {
+  jq '
+    reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
+      | .[$key].first_sync_event //= $value.sync_event
+      | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' "$@"
+}
+
+# == pair-replicas.jq
+
+# Reads the evidence about $database, and prints a line for each replica: its primary, itself, and the commits of both.
+jq_pair_replicas() {
+  jq '
+    . as $evidence | $database[0].instances // [] | map(. + $evidence[.id] | select(.state | objects))
+    | group_by(.node_name)[]
+    | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
+    | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"' "$@"
 }
 
 # ---- runtime: the same in every script
@@ -2460,6 +3604,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -2483,7 +3628,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

@@ -3,29 +3,42 @@
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on any host, starting with host-1.
 # It dry-runs this host's next script, asks for confirmation, applies it, and says where to continue.
-# If the cluster has kept its quorum, start with --gone or --reattach.
 #
-# Options:
+# Situations:
+#   quorum is lost, and a server has its data   bash recover.sh
+#   no server has usable data                   bash recover.sh --from FILE
+#   a host has lost its disk for good           bash recover.sh --gone HOST
+#   only one server's etcd data is bad          bash recover.sh --reattach HOST
+#   this machine has a new address              bash recover.sh --host HOST --address ADDRESS
+#   how far has the recovery come?              bash recover.sh --status
+#
+# Options for every run:
 #   --yes   apply without asking
 #   --status   only dry-run
 #   --json   like --status, and print the result as JSON
+#   --verbose   also print every command
+#   --incident N   act only on recovery number N
+#   --recovery-host HOST   use the scripts that recover on HOST, and no others
+#
+# Restoring quorum:
+#   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
+#   --from FILE   restore this backup instead of this host's data, losing every change made since
+#   --identity FILE   the age private key for an encrypted backup
+#   --hold-promotions   compare the instances of every node before any is promoted; use it if the others ran on without this host
+#
+# Replacing hosts, also if the cluster has kept its quorum:
 #   --gone HOST,HOST   on the recovery host: remove hosts whose disks are lost for good. This cannot be undone
 #   --retire HOST,HOST   like --gone, for hosts that no machine will replace
 #   --reattach HOST,HOST   on the recovery host: drop the etcd membership of servers whose etcd data alone is bad
 #   --join HOST,HOST   on the recovery host: join client hosts that have been cleared
-#   --host HOST   which host this is, if it has moved or several run on this machine
-#   --recovery-host HOST   check that this is the bundle that recovers on HOST
+#   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
 #
-# Passed on to the scripts that take them:
+# New addresses:
+#   --host HOST   which host this is, if it has moved or several run on this machine
 #   --address ADDRESS   this machine's IP address, if the inventory has another
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
-#   --incident N   act only on recovery number N
-#   --verbose   also print every command
-#   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
-#   --from FILE   restore this backup instead of this host's data, losing every change made since
-#   --identity FILE   the age private key for an encrypted backup
-#   --hold-promotions   the other servers may have kept running while host-1 was cut off from them
-#   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
+#
+# Databases:
 #   --also HOST,HOST   other hosts that are permanently lost
 #   --accept-divergence DB,DB   continue although the surviving nodes of these databases may hold different rows
 #   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
@@ -33,10 +46,10 @@
 #   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
 #   --connect-as USER   the database user for supporting services that have none
 #   --parallel N   update this many databases at a time, instead of 4
-#   --writes-paused   confirm that applications have stopped writing
+#   --writes-paused   applications have stopped writing, so do not close the new nodes
+#   --skip-verification DB,DB   open the new nodes of these databases without completing or verifying them
 #   --database DB,DB   add hosts to these databases only
 #   --source-node NODE   copy or restore this node instead
-#   --skip-verification DB,DB   list these databases as NOT VERIFIED, without asking their instances
 #   --promote NAME,NAME   promote these databases without waiting for absent instances, or promote these instances
 #
 # Exit status: 0 nothing is left to do here, 3 changes are pending, 64 usage error, otherwise that of the failed script.
@@ -46,11 +59,12 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
+readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
 declare RECOVERY_API='http://192.168.104.1:3000'
@@ -77,21 +91,21 @@ readonly -A OPTION_SYNTAX=(
   ['--yes']=''
   ['--status']=''
   ['--json']=''
-  ['--gone']='HOST,HOST'
-  ['--retire']='HOST,HOST'
-  ['--reattach']='HOST,HOST'
-  ['--join']='HOST,HOST'
-  ['--host']='HOST'
-  ['--recovery-host']='HOST'
-  ['--address']='ADDRESS'
-  ['--moved']='HOST=ADDRESS,...'
-  ['--incident']='N'
   ['--verbose']=''
+  ['--incident']='N'
+  ['--recovery-host']='HOST'
   ['--fenced']='HOST,HOST'
   ['--from']='FILE'
   ['--identity']='FILE'
   ['--hold-promotions']=''
+  ['--gone']='HOST,HOST'
+  ['--retire']='HOST,HOST'
+  ['--reattach']='HOST,HOST'
+  ['--join']='HOST,HOST'
   ['--swarm-token-file']='FILE'
+  ['--host']='HOST'
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
   ['--also']='HOST,HOST'
   ['--accept-divergence']='DB,DB'
   ['--restore-database']='DB,DB'
@@ -100,9 +114,9 @@ readonly -A OPTION_SYNTAX=(
   ['--connect-as']='USER'
   ['--parallel']='N'
   ['--writes-paused']=''
+  ['--skip-verification']='DB,DB'
   ['--database']='DB,DB'
   ['--source-node']='NODE'
-  ['--skip-verification']='DB,DB'
   ['--promote']='NAME,NAME'
 )
 readonly JOIN_COMMAND='bash recover.sh'
@@ -117,143 +131,25 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --retire --reattach --quorum-intact --accept-divergence --restore-database --delete-database --release --connect-as --parallel'
   'if-needed/03-join-on-host-2.sh join host-2 host-2 if-needed --swarm-token-file'
   'if-needed/04-join-on-host-3.sh join host-3 host-3 if-needed --swarm-token-file'
-  'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --restore-database --delete-database --all --writes-paused --database --source-node --release --connect-as --parallel --no-verification'
+  'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --restore-database --delete-database --all --writes-paused --skip-verification --database --source-node --release --connect-as --parallel --no-verification'
   '07-verify-on-host-1.sh verify host-1 host-1 always --skip-verification'
 )
 
+# Each round observes the cluster, decides what comes next, and does it. The last one exits through `finish`.
 main() {
-  local row script role host subject when flags next=''
   local caller_dir="${PWD}"
   start_in_bundle "$@"
   keep_piped_identity
   if [[ ! -f "${caller_dir}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
   require_valid_host_options
   OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
-  if is_quorum_intact; then OPTIONS['--quorum-intact']='yes'; fi
+  observe_this_host
   release_held_nodes
-  for row in "${SCRIPTS[@]}"; do
-    read -r script role host subject when flags <<<"${row}"
-    if ! is_needed "${role}" "${subject}" "${when}"; then continue; fi
-    if [[ "${host}" == "${HOST}" ]]; then
-      if [[ "${role}" == 're-add' ]]; then
-        restore_redundancy "${script}" "${flags}"
-      elif ! is_finished_phase "${script}" "${role}"; then
-        run_script "${script}" "${role}" "${flags}"
-      fi
-      if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
-      if [[ "${role}" == 'remove' ]] && is_listed "${subject}" "${OPTIONS[--reattach]:-}"; then
-        next=$(find_row "${subject}" reattach)
-        hand_over "${next}"
-      fi
-      # These scripts release what they can, but take no decision from the operator.
-      if [[ "${LAST_APPLIED}" == "${script}" && -n "${OPTIONS[--promote]:-}${OPTIONS[--also]:-}" ]] \
-        && is_one_of "${role}" start reattach; then
-        release_held_nodes
-      fi
-      next=''
-    else
-      next="${next:-${row}}"
-      # Only right after this host has done its part is another one known to have work.
-      if [[ -n "${LAST_APPLIED}" ]]; then break; fi
-      if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then hand_over "${row}"; fi
-    fi
+  while true; do
+    observe_cluster
+    decide
+    act
   done
-  conclude "${next}"
-}
-
-# Every replacement joins before the operator returns to the recovery host, so that each database is updated once.
-conclude() {
-  local next="$1"
-  local role unrestored='' database
-  read -r _ role _ <<<"${next}"
-  unset REGISTERED_HOSTS # this run may have changed them
-  if [[ -z "${next}" ]] && ! { is_cluster_up && unrestored=$(list_recorded restore); }; then
-    finish 75 stopped 'Could not tell what is left, because the cluster does not answer. Run recover.sh again.'
-  fi
-  for database in ${unrestored}; do LEFT+=("database ${database} has not been restored"); done
-  find_awaited_hosts
-  if ! is_one_of "${role}" '' re-add verify clients; then
-    hand_over "${next}"
-  elif [[ -n "${POSTPONED}" ]]; then
-    finish 3 here "The databases lack instances: ${POSTPONED} stopped. Follow its advice above." "${POSTPONED}"
-  elif ((${#AWAITED[@]} > 0)); then
-    next=$(find_row "${AWAITED[0]}" join client-clear)
-    hand_over "${next}"
-  elif [[ -n "${next}" ]]; then
-    hand_over "${next}"
-  elif [[ -n "${OPTIONS[--database]:-}" ]]; then
-    finish 3 here 'Other databases may still lack instances. To continue, run recover.sh without --database.'
-  elif [[ -n "${unrestored}" ]]; then
-    finish 3 here 'The recovery is not finished. Follow the warnings above, then run recover.sh again.'
-  fi
-  finish 0 finished 'The recovery is finished.'
-}
-
-# Sets AWAITED to the removed hosts that a machine is expected to replace.
-find_awaited_hosts() {
-  local host row
-  for host in "${HOSTS[@]}"; do
-    if [[ "${host}" == "${HOST}" ]] || ! is_removed "${host}" || is_retired "${host}"; then continue; fi
-    row=$(find_row "${host}" join client-clear) # there is none if the inventory says that the host is gone
-    if [[ -z "${row}" ]]; then continue; fi
-    AWAITED+=("${host}")
-    LEFT+=("${host} has not been replaced")
-  done
-}
-
-is_retired() {
-  local host="$1"
-  local retired
-  is_removed "${host}" && retired=$(list_recorded retired) && is_listed "${host}" "${retired}"
-}
-
-can_reattach() {
-  local host="$1"
-  local row
-  row=$(find_row "${host}" reattach)
-  [[ -n "${row}" ]] && ! is_gone "${host}"
-}
-
-# Prints the row of the script with one of these roles that is about a host, or nothing.
-find_row() {
-  local host="$1" roles=("${@:2}")
-  local row role subject
-  for row in "${SCRIPTS[@]}"; do
-    read -r _ role _ subject _ <<<"${row}"
-    if [[ "${subject}" == "${host}" ]] && is_one_of "${role}" "${roles[@]}"; then echo "${row}"; fi
-  done
-}
-
-# Reads the restored etcd. A host that has not joined cannot.
-read_recovery_keys() {
-  local folder="$1" option="$2"
-  load_credentials "${DATA_DIR_OF["${HOST}"]}" \
-    && ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" etcdctl_within 10 get --prefix "${option}" "plan-recovery/${folder}/"
-} 2>/dev/null
-
-# Prints the hosts that are `retired`, or the databases that are waiting for a `restore` or had hosts `removed`.
-list_recorded() {
-  local folder="$1"
-  read_recovery_keys "${folder}" --keys-only | sed -n 's|.*/||p'
-}
-
-# Succeeds if a whole node is waiting to be copied to a host that is back.
-has_nodes_to_add() {
-  read_recovery_keys removed --print-value-only | jq -se --arg registered "${REGISTERED_HOSTS}" '
-    any(.[].hosts; keys as $removed
-      | any(.[].nodes[]?.host_ids; . - $removed == [] and any(IN($registered / "\n" | .[]))))' >/dev/null
-}
-
-# Succeeds on the recovery host if a host is being replaced in a cluster that needs no phases 1 to 4.
-is_quorum_intact() {
-  local RUN_DIR state
-  if [[ "${HOST}" != "${RECOVERY_HOST}" || -n "${OPTIONS[--fenced]:-}${OPTIONS[--from]:-}" ]]; then return 1; fi
-  RUN_DIR=$(cd -- "${DATA_DIR_OF["${HOST}"]}" 2>/dev/null && select_latest_run && echo "${PWD}/${RUN_DIR}") || return 1
-  if ! has_marker quorum-intact; then
-    if [[ -z "${OPTIONS[--gone]:-}${OPTIONS[--reattach]:-}" ]] || { has_marker id && ! is_abandoned; }; then return 1; fi
-  fi
-  state=$(probe_api "${RECOVERY_API}" 2)
-  [[ "${state}" == 'serving' ]]
 }
 
 require_valid_host_options() {
@@ -280,6 +176,203 @@ require_valid_host_options() {
   fi
 }
 
+can_reattach() {
+  local host="$1"
+  local row
+  row=$(find_row "${host}" reattach)
+  [[ -n "${row}" ]] && ! is_gone "${host}"
+}
+
+# A pipe can be read only once, but the dry run and --apply both need the key. run_script hands it to each.
+keep_piped_identity() {
+  local identity="${OPTIONS[--identity]:-}"
+  IDENTITY=''
+  if [[ -z "${identity}" || -f "${identity}" ]]; then return; fi
+  IDENTITY=$(read_identity "${identity}")
+  OPTIONS[--identity]='/dev/fd/9'
+}
+
+# ---- observe: these functions read this host and the cluster, and change nothing.
+
+# Sets FINISHED_PHASES to the roles that need no dry run, because the cluster that they restored is serving.
+# Sets --quorum-intact if a host is being replaced in a cluster that needs no phases 1 to 4.
+observe_this_host() {
+  local RUN_DIR
+  FINISHED_PHASES=''
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
+  RUN_DIR=$(locate_run select_latest_run) || return 0
+  if may_have_kept_quorum && is_api_serving; then
+    OPTIONS['--quorum-intact']='yes'
+    return
+  fi
+  RUN_DIR=$(locate_run select_current_run)
+  if is_in_state started finished && is_api_serving; then
+    FINISHED_PHASES='prepare restore rewrite'
+    if has_finished_start; then FINISHED_PHASES+=' start'; fi
+  fi
+}
+
+# Prints the absolute path of the directory that a select_* function chooses. Fails on a new machine.
+locate_run() (
+  local select="$1"
+  cd -- "${DATA_DIR_OF["${HOST}"]}" 2>/dev/null && "${select}" && echo "${PWD}/${RUN_DIR}"
+)
+
+may_have_kept_quorum() {
+  if [[ -n "${OPTIONS[--fenced]:-}${OPTIONS[--from]:-}" ]]; then return 1; fi
+  if is_in_state quorum-intact; then return 0; fi
+  [[ -n "${OPTIONS[--gone]:-}${OPTIONS[--reattach]:-}" ]] && { is_in_state none || is_abandoned; }
+}
+
+is_api_serving() {
+  local state
+  state=$(probe_api "${RECOVERY_API}" 2)
+  [[ "${state}" == 'serving' ]]
+}
+
+# Sets all that `decide` knows about the cluster:
+#   REGISTERED_HOSTS   the hosts that have an entry; empty if the cluster does not answer
+#   JOINED_HOSTS       the other servers that were to join, and have
+#   RETIRED_HOSTS      the hosts that no machine will replace
+#   UNRESTORED         the databases that are waiting for a restore; `?` if that could not be read
+#   HAS_CREDENTIALS    yes or no, for this machine
+#   LACKS_INSTANCES    no if the re-add script has nothing to do, otherwise maybe
+observe_cluster() {
+  REGISTERED_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' UNRESTORED='?' HAS_CREDENTIALS='no' LACKS_INSTANCES='no'
+  if [[ -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]]; then HAS_CREDENTIALS='yes'; fi
+  if is_restoring || ! HOST_ENTRIES=$(get_host_entries); then return 0; fi
+  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  learn_new_addresses
+  JOINED_HOSTS=$(list_joined_hosts)
+  if has_removed_hosts; then RETIRED_HOSTS=$(list_recorded retired) || RETIRED_HOSTS=''; fi
+  if ((POSITION == ${#SCRIPTS[@]})); then UNRESTORED=$(list_recorded restore) || UNRESTORED='?'; fi
+  if may_lack_instances; then LACKS_INSTANCES='maybe'; fi
+}
+
+# Until phase 4 there is nothing to ask: without quorum the API does not fail, but hangs.
+is_restoring() {
+  local role
+  read -r _ role _ <<<"${SCRIPTS[POSITION]:-}"
+  [[ "${HOST}" == "${RECOVERY_HOST}" && -z "${OPTIONS['--quorum-intact']:-}" ]] && is_restore_phase "${role}"
+}
+
+list_joined_hosts() {
+  local row role subject when
+  for row in "${SCRIPTS[@]:POSITION}"; do
+    read -r _ role _ subject when _ <<<"${row}"
+    if [[ "${role}" != 'join' || "${subject}" == "${HOST}" ]]; then continue; fi
+    if [[ "${when}" != 'always' ]] && ! is_listed "${subject}" "${OPTIONS[--join]:-}"; then continue; fi
+    if has_joined "${subject}" "${API_URL_OF["${subject}"]}"; then echo "${subject}"; fi
+  done
+}
+
+has_removed_hosts() {
+  local host
+  for host in "${HOSTS[@]}"; do
+    if is_removed "${host}"; then return 0; fi
+  done
+  return 1
+}
+
+# Reads the restored etcd. A host that has not joined cannot.
+read_recovery_keys() {
+  local folder="$1" option="$2"
+  load_credentials "${DATA_DIR_OF["${HOST}"]}" \
+    && ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" etcdctl_within 10 get --prefix "${option}" "plan-recovery/${folder}/"
+} 2>/dev/null
+
+# Prints the hosts that are `retired`, or the databases that are waiting for a `restore` or had hosts `removed`.
+list_recorded() {
+  local folder="$1"
+  read_recovery_keys "${folder}" --keys-only | sed -n 's|.*/||p'
+}
+
+# Fails if the records of the removals show that the re-add script has nothing to do. They do not show the instances
+# that a recovery host has lost itself.
+may_lack_instances() {
+  local records
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then
+    has_nodes_to_add
+    return
+  fi
+  if [[ -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}" ]] \
+    || ! records=$(read_recovery_keys removed --print-value-only) \
+    || compgen -G "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${PLAN}-*/from-backup" >/dev/null; then
+    return 0
+  fi
+  if has_moves; then return 0; fi
+  jq -se --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" '
+    def has_registered: any(.[]; IN($registered / "\n" | .[]));
+    any(.[]; .deleted or .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
+      or (.voters and ($servers / " " - .voters | has_registered)))' <<<"${records}" >/dev/null
+}
+
+# Succeeds if a whole node is waiting to be copied to a host that is back.
+has_nodes_to_add() {
+  read_recovery_keys removed --print-value-only | jq -se --arg registered "${REGISTERED_HOSTS}" '
+    any(.[].hosts; keys as $removed
+      | any(.[].nodes[]?.host_ids; . - $removed == [] and any(IN($registered / "\n" | .[]))))' >/dev/null
+}
+
+# Fails unless this host is part of a running cluster. It changes the working directory, so call it in a subshell.
+get_promotion_work() {
+  local has_leader
+  cd -- "${DATA_DIR_OF["${HOST}"]}" && load_credentials . || return
+  # Without quorum the API does not fail but hangs, while the databases are read-only.
+  has_leader=$(probe_leader "${RECOVERY_ETCD}")
+  [[ "${has_leader}" != 'no' ]] && HOST_ENTRIES=$(get_host_entries) \
+    && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" list_promotion_work
+}
+
+# Succeeds if the recovery that this host led last is being rolled back, or has been.
+is_rolled_back() {
+  local RUN_DIR leader
+  RUN_DIR=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery")
+  leader=$(get_host_of_recovery "${RUN_DIR##*/}")
+  [[ "${leader}" == "${HOST}" ]] && is_in_state rolling-back rolled-back
+}
+
+# ---- decide: these functions read only variables, so the same observations always lead to the same action.
+
+# Sets ACTION, and ROW to the row of SCRIPTS that it is about. The rows before POSITION have been dealt with.
+#   run, skip   this host's next script, which `skip` knows to be done. POSITION moves past it
+#   hand-over   another host has to continue
+#   any other   see `conclude`
+decide() {
+  local index role host subject when next=''
+  if is_ready_to_reattach; then
+    read -r _ _ _ subject _ <<<"${SCRIPTS[POSITION - 1]}"
+    ACTION='hand-over' ROW=$(find_row "${subject}" reattach)
+    return
+  fi
+  for ((index = POSITION; index < ${#SCRIPTS[@]}; index++)); do
+    ROW="${SCRIPTS[index]}"
+    read -r _ role host subject when _ <<<"${ROW}"
+    if ! is_needed "${role}" "${subject}" "${when}"; then continue; fi
+    if [[ "${host}" == "${HOST}" ]]; then
+      if is_listed "${role}" "${FINISHED_PHASES}"; then ACTION='skip'; else ACTION='run'; fi
+      POSITION=$((index + 1))
+      return
+    fi
+    next="${next:-${ROW}}"
+    # Only right after this host has done its part is another one known to have work.
+    if [[ -n "${LAST_APPLIED}" ]]; then break; fi
+    if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then
+      ACTION='hand-over'
+      return
+    fi
+  done
+  conclude "${next}"
+}
+
+# Succeeds if the last script has dropped the membership of a server that --reattach names.
+is_ready_to_reattach() {
+  local role subject
+  if ((POSITION == 0)); then return 1; fi
+  read -r _ role _ subject _ <<<"${SCRIPTS[POSITION - 1]}"
+  [[ "${role}" == 'remove' ]] && is_listed "${subject}" "${OPTIONS[--reattach]:-}"
+}
+
 # The plan says which scripts are expected. What the operator and the restored cluster say takes precedence.
 is_needed() {
   local role="$1" subject="$2" when="$3"
@@ -288,7 +381,7 @@ is_needed() {
     when='if-needed'
   fi
   if [[ "${role}" == 're-add' ]]; then
-    may_lack_instances
+    [[ "${LACKS_INSTANCES}" != 'no' ]]
     return
   elif [[ "${subject}" == "${RECOVERY_HOST}" ]]; then
     # Other hosts can tell from the API that phases 1 to 4 are done.
@@ -307,7 +400,7 @@ is_needed() {
       ;;
     *) # joining as a new host
       if is_gone "${subject}"; then return 1; fi
-      if [[ "${role}" == 'join' && "${subject}" != "${HOST}" ]] && is_back "${subject}"; then return 1; fi
+      if is_listed "${subject}" "${JOINED_HOSTS}"; then return 1; fi
       if [[ "${when}" == 'always' && "${subject}" != "${HOST}" ]] && is_retired "${subject}"; then return 1; fi
       if [[ "${when}" == 'always' ]] || is_listed "${subject}" "${OPTIONS[--join]:-}"; then return 0; fi
       [[ "${subject}" == "${HOST}" ]] && is_removed "${HOST}"
@@ -315,25 +408,57 @@ is_needed() {
   esac
 }
 
-# Fails if the records of the removals show that the re-add script has nothing to do. They do not show the instances
-# that a recovery host has lost itself.
-may_lack_instances() {
-  local records
-  unset REGISTERED_HOSTS # this run may have changed them
-  is_cluster_up || return 1
-  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then
-    has_nodes_to_add
-    return
+# Decides how a run ends that has no script left on this host, given the first row for another host, and fills LEFT.
+# Every replacement joins before the operator returns to the recovery host, so that each database is updated once.
+conclude() {
+  local role database
+  ROW="$1"
+  read -r _ role _ <<<"${ROW}"
+  if [[ -z "${ROW}" ]]; then
+    if ! is_cluster_up || [[ "${UNRESTORED}" == '?' ]]; then
+      ACTION='inconclusive'
+      return
+    fi
+    for database in ${UNRESTORED}; do LEFT+=("database ${database} has not been restored"); done
   fi
-  if [[ -n "${OPTIONS['--writes-paused']:-}" ]] || ! records=$(read_recovery_keys removed --print-value-only) \
-    || compgen -G "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${PLAN}-*/from-backup" >/dev/null; then
-    return 0
+  find_awaited_hosts
+  if ! is_one_of "${role}" '' re-add verify clients; then
+    ACTION='hand-over'
+  elif [[ -n "${POSTPONED}" ]]; then
+    ACTION='postponed'
+  elif ((${#AWAITED[@]} > 0)); then
+    ACTION='hand-over' ROW=$(find_row "${AWAITED[0]}" join client-clear)
+  elif [[ -n "${ROW}" ]]; then
+    ACTION='hand-over'
+  elif [[ -n "${OPTIONS[--database]:-}" ]]; then
+    ACTION='other-databases'
+  elif [[ -n "${UNRESTORED}" ]]; then
+    ACTION='unrestored'
+  else
+    ACTION='finished'
   fi
-  if has_moves; then return 0; fi
-  jq -se --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" '
-    def has_registered: any(.[]; IN($registered / "\n" | .[]));
-    any(.[]; .deleted or .first_backups[0] or (.hosts | keys | has_registered)
-      or (.voters and ($servers / " " - .voters | has_registered)))' <<<"${records}" >/dev/null
+}
+
+# Sets AWAITED to the removed hosts that a machine is expected to replace.
+find_awaited_hosts() {
+  local host row
+  for host in "${HOSTS[@]}"; do
+    if [[ "${host}" == "${HOST}" ]] || ! is_removed "${host}" || is_retired "${host}"; then continue; fi
+    row=$(find_row "${host}" join client-clear) # there is none if the inventory says that the host is gone
+    if [[ -z "${row}" ]]; then continue; fi
+    AWAITED+=("${host}")
+    LEFT+=("${host} has not been replaced")
+  done
+}
+
+# Prints the row of the script with one of these roles that is about a host, or nothing.
+find_row() {
+  local host="$1" roles=("${@:2}")
+  local row role subject
+  for row in "${SCRIPTS[@]}"; do
+    read -r _ role _ subject _ <<<"${row}"
+    if [[ "${subject}" == "${host}" ]] && is_one_of "${role}" "${roles[@]}"; then echo "${row}"; fi
+  done
 }
 
 is_restore_phase() {
@@ -341,19 +466,63 @@ is_restore_phase() {
   is_one_of "${role}" prepare restore rewrite start
 }
 
-# Phases 1 to 4 need no dry run while the cluster that they restored is serving.
-is_finished_phase() {
-  local script="$1" role="$2"
-  local directory="${DATA_DIR_OF["${HOST}"]}/plan-recovery"
-  local run_name api_state
-  if ! is_restore_phase "${role}" || [[ ! -s "${directory}/seal" ]]; then return 1; fi
-  run_name=$(sed -n 's/^run //p' "${directory}/seal")
-  directory+="/${run_name}"
-  if [[ "${run_name}" != "${PLAN}"-* || ! -e "${directory}/started" || ! -e "${directory}/${script}.done" ]]; then
-    return 1
+is_cluster_up() { [[ -n "${REGISTERED_HOSTS}" ]]; }
+
+is_gone() {
+  local host="$1"
+  is_listed "${host}" "${OPTIONS[--gone]:-}"
+}
+
+is_removed() {
+  local host="$1"
+  is_cluster_up && ! is_registered "${host}"
+}
+
+is_retired() {
+  local host="$1"
+  is_removed "${host}" && is_listed "${host}" "${RETIRED_HOSTS}"
+}
+
+# Succeeds if the cluster has an entry for this host, but this machine does not have the credentials for it.
+is_new_machine() { [[ "${HAS_CREDENTIALS}" == 'no' ]] && is_registered "${HOST}"; }
+
+# ---- run: these functions run scripts, ask the operator, and say where to continue.
+
+act() {
+  case "${ACTION}" in
+    run) run_row "${ROW}" ;;
+    skip) FINISHED+=("${ROW%% *}") ;;
+    hand-over) hand_over "${ROW}" ;;
+    inconclusive)
+      finish 75 stopped 'Could not tell what is left, because the cluster does not answer. Run recover.sh again.'
+      ;;
+    postponed)
+      finish 3 here "The databases lack instances: ${POSTPONED} stopped. Follow its advice above." "${POSTPONED}"
+      ;;
+    other-databases)
+      finish 3 here 'Other databases may still lack instances. To continue, run recover.sh without --database.'
+      ;;
+    unrestored) finish 3 here 'The recovery is not finished. Follow the warnings above, then run recover.sh again.' ;;
+    finished) finish 0 finished 'The recovery is finished.' ;;
+    *) die 69 "unknown action ${ACTION}" 'copy the reviewed bundle again' ;;
+  esac
+}
+
+run_row() {
+  local row="$1"
+  local script role flags
+  read -r script role _ _ _ flags <<<"${row}"
+  if [[ "${role}" == 're-add' ]]; then
+    restore_redundancy "${script}" "${flags}"
+  else
+    run_script "${script}" "${role}" "${flags}"
   fi
-  api_state=$(probe_api "${RECOVERY_API}" 2)
-  [[ "${api_state}" == 'serving' ]]
+  if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
+  # These scripts release what they can, but take no decision from the operator.
+  if [[ "${LAST_APPLIED}" == "${script}" && -n "${OPTIONS[--promote]:-}${OPTIONS[--also]:-}" ]] \
+    && is_one_of "${role}" start reattach; then
+    release_held_nodes
+  fi
 }
 
 # Runs the promote script if a node is held, or if an instance on this host is waiting to rejoin.
@@ -365,61 +534,6 @@ release_held_nodes() {
   if is_rolled_back; then finish 0 finished 'The rollback is finished.'; fi
 }
 
-# Fails unless this host is part of a running cluster.
-get_promotion_work() (
-  local has_leader
-  cd -- "${DATA_DIR_OF["${HOST}"]}" && load_credentials . || return
-  # Without quorum the API does not fail but hangs, while the databases are read-only.
-  has_leader=$(probe_leader "${RECOVERY_ETCD}")
-  [[ "${has_leader}" != 'no' ]] && HOST_ENTRIES=$(get_host_entries) \
-    && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" list_promotion_work
-)
-
-is_rolled_back() {
-  local directory="${DATA_DIR_OF["${HOST}"]}/plan-recovery"
-  local run_name
-  run_name=$(sed -n 's/^run //p' "${directory}/seal" 2>/dev/null) || return 1
-  [[ -e "${directory}/${run_name}/undone" && ! -e "${directory}/${run_name}/superseded" ]]
-}
-
-# A node that stays held does not stop the recovery, which may bring back the instance that it is waiting for.
-is_tolerated() {
-  local role="$1" status="$2"
-  [[ "${role}" == 'promote' && "${status}" == 75 && -z "${OPTIONS[--promote]:-}" ]] && ! is_rolled_back
-}
-
-is_gone() {
-  local host="$1"
-  is_listed "${host}" "${OPTIONS[--gone]:-}"
-}
-
-# Asks for the hosts once, when they are first needed.
-is_cluster_up() {
-  if [[ ! -v REGISTERED_HOSTS ]]; then
-    REGISTERED_HOSTS=''
-    HOST_ENTRIES=$(get_host_entries) || return 1
-    REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-    learn_new_addresses
-  fi
-  [[ -n "${REGISTERED_HOSTS}" ]]
-}
-
-is_removed() {
-  local host="$1"
-  is_cluster_up && ! is_registered "${host}"
-}
-
-# Reads the host entries again, because this run may have removed the host.
-is_back() {
-  local host="$1"
-  is_cluster_up && HOST_ENTRIES=$(get_host_entries) && has_joined "${host}" "${API_URL_OF["${host}"]}"
-}
-
-# Succeeds if the cluster has an entry for this host, but this machine does not have the credentials for it.
-is_new_machine() {
-  [[ ! -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]] && is_cluster_up && is_registered "${HOST}"
-}
-
 restore_redundancy() {
   local script="$1" flags="$2"
   run_script "${script}" re-add "${flags}"
@@ -427,15 +541,6 @@ restore_redundancy() {
   if [[ -z "${POSTPONED}" && -n "${OPTIONS['--delete-database']:-}${OPTIONS['--restore-database']:-}" ]]; then
     run_script "${script}" re-add "${flags}"
   fi
-}
-
-# A pipe can be read only once, but the dry run and --apply both need the key. run_script hands it to each.
-keep_piped_identity() {
-  local identity="${OPTIONS[--identity]:-}"
-  IDENTITY=''
-  if [[ -z "${identity}" || -f "${identity}" ]]; then return; fi
-  IDENTITY=$(read_identity "${identity}")
-  OPTIONS[--identity]='/dev/fd/9'
 }
 
 run_script() {
@@ -466,6 +571,12 @@ run_script() {
   if ((status != 0)) && ! is_tolerated "${role}" "${status}"; then handle_failure "${status}" "${script}" "${role}"; fi
   log_after=$(get_log_size)
   if [[ "${log_after}" != "${log_before}" && "${role}" != 'promote' ]]; then LAST_APPLIED="${script}"; fi
+}
+
+# A node that stays held does not stop the recovery, which may bring back the instance that it is waiting for.
+is_tolerated() {
+  local role="$1" status="$2"
+  [[ "${role}" == 'promote' && "${status}" == 75 && -z "${OPTIONS[--promote]:-}" ]] && ! is_rolled_back
 }
 
 get_log_size() { stat -c %s -- "${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" 2>/dev/null || echo none; }
@@ -532,9 +643,6 @@ hand_over() {
     command+=" --gone ${HOST}"
   elif [[ "${role}" == 'client-join' ]]; then
     command+=" --join ${subject}"
-  elif [[ "${role}" == 're-add' ]]; then
-    info 'Pause application writes first: rows that are written while a node is added may never replicate.'
-    command+=' --writes-paused'
   elif is_one_of "${role}" join client-clear && is_removed "${host}"; then
     info "Only if no machine will replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
   elif [[ "${host}" != "${RECOVERY_HOST}" ]]; then
@@ -583,6 +691,25 @@ finish() {
 
 # ---- functions
 
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, OPTIONS, PATH
+
+# == data-directory.sh
+
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# == lists.sh
+
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -600,6 +727,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -637,6 +766,8 @@ http_request() {
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
+
+# == options.sh
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
@@ -681,6 +812,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -694,7 +827,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -718,6 +853,30 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
+
 # Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
   local seconds="$1"
@@ -736,6 +895,8 @@ retry_once() {
   output=$("$@" 2>/dev/null) || output=$("$@") || return
   printf '%s\n' "${output}"
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -781,6 +942,30 @@ require_commands() {
   done
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -805,7 +990,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -824,6 +1009,13 @@ fill_in_variables() {
   done
   printf '%s\n' "${filled}"
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -919,9 +1111,9 @@ has_moved() {
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -935,6 +1127,42 @@ replace_former_addresses() {
   done
   sed -E "${program}"
 }
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+
+# == api.sh
 
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
@@ -986,6 +1214,8 @@ get_host_field() {
   jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
 }
 
+# == etcd-client.sh
+
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -1006,6 +1236,8 @@ get_key_root() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
+# == members.sh
+
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
   local seconds="$1"
@@ -1024,11 +1256,21 @@ probe_leader() {
   esac
 }
 
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, HOST, HOST_OF_SCRIPT, INCLUDED_HOSTS, LISTED_FILES
+
+# == bundle.sh
+
 # Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
 start_in_bundle() {
-  local changed
+  local changed command_line
   parse_options "$@"
-  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${SELF##*/} $*"; fi
+  printf -v command_line ' %q' "$0" "$@"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
+  require_no_busybox
   cd -- "${SELF%/*}/"
   if [[ -f SHA256SUMS ]] && ! changed=$(list_changed_files); then
     die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
@@ -1108,6 +1350,8 @@ list_missing_files() {
   done
 }
 
+# == credentials.sh
+
 # The password goes into the environment, because any user can read a command line.
 load_credentials() {
   local directory="$1"
@@ -1120,23 +1364,27 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
+# == machine.sh
+
 require_own_address() {
-  local address="${OPTIONS[--address]}"
+  local address="${OPTIONS[--address]}" translation
   if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
-  if ! has_address "${address}"; then
-    die 78 "this machine does not have the address ${address}" 'give one of its own: ip -o address'
+  if ! is_own_address "${address}"; then
+    translation=$(describe_declaring_translation "${address}")
+    die 78 "this machine does not have the address ${address}" "give one of its own (ip -o address). ${translation}"
   fi
 }
 
 # Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
 find_host() {
-  local matches
+  local matches translation
   matches=$(get_hosts_by_machine_id)
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
   HOST="${OPTIONS[--host]:-${matches}}"
   if [[ -z "${matches}" ]]; then
+    translation=$(describe_declaring_translation ADDRESS)
     die 78 'this machine has the address of no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
   elif [[ "${HOST}" == *' '* ]]; then
     die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
   elif ! is_listed "${HOST}" "${matches}"; then
@@ -1158,7 +1406,10 @@ get_hosts_by_machine_id() {
 get_hosts_by_address() (
   local own host address
   # Debian resolves a machine's own name to 127.0.1.1.
-  own=$(ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }')
+  own=$(
+    list_translated_addresses
+    ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
+  )
   for host in "${HOSTS[@]}"; do
     for address in ${ADDRESSES_OF["${host}"]}; do
       if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &
@@ -1167,18 +1418,87 @@ get_hosts_by_address() (
   wait
 )
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: RUN_DIR
+
+# == progress.sh
+# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
+# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+
+# Prints the state of the recovery in a directory: how it was given up, or else its stage.
+#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
 }
 
-is_abandoned() { has_marker undone || has_marker superseded; }
+# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
+#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
+#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Only the recovery host has the file `source`.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the recovery that began last in a plan-recovery directory, under any plan, or nothing.
+# Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
+get_current_run() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # not snapshots/, which may hang
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}")
+  is_one_of "${state}" "$@"
+}
+
+is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
 # Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
 select_latest_run() {
@@ -1190,6 +1510,28 @@ select_latest_run() {
   done
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
+
+# Sets RUN_DIR to the recovery that began last on this host or, if that has another plan, to this plan's latest.
+select_current_run() {
+  RUN_DIR=$(get_current_run plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
+}
+
+has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+
+# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
+get_host_of_recovery() {
+  local without_cluster="${1#"${CLUSTER}-"}"
+  printf '%s\n' "${without_cluster%-*-*}"
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+
+# == encoding.sh
+# An archive may be encrypted, compressed, or both in either order. The content decides, because files get renamed in
+# transit.
 
 read_identity() {
   local identity="$1"
@@ -1205,6 +1547,13 @@ read_identity() {
       'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
   fi
 }
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+
+# == patroni.sh
+# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
 
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
@@ -1228,6 +1577,20 @@ get_keys_below() {
     | from_entries'
 }
 
+get_hold_name() { echo plan-recovery-hold; }
+
+# ==== 11. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
+# itself has shown which one has the most commits.
+#
+# State in plan-recovery/, on disk or in etcd: holds, promotions, quarantine
+
+# == promotion-hold.sh
+# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+#
+# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
+# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
 # Prints the scopes that etcd or this host's disk lists as held.
 list_recorded_holds() {
   local file
@@ -1239,20 +1602,61 @@ list_recorded_holds() {
   } | sort -u
 }
 
-# Prints the held nodes, and the instances on this host that are waiting to be readmitted.
+# == promotion.sh
+# Ends a promotion hold by making the most advanced instance the primary.
+
+# Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
 list_promotion_work() {
   list_recorded_holds
+  list_due_promotions
   get_quarantined_instances | jq -r --arg host "${HOST}" 'select(.host == $host).id'
 }
+
+# == quarantine.sh
+# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
+#
+# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
+# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
 
 # Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
 get_quarantined_instances() {
   local records
   records=$(get_keys_below plan-recovery/quarantine/) || return
   if [[ "${records}" == '{}' ]]; then return 0; fi
-  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+  { echo "${records}" && get_instances; } | jq -c '. as $records | input[] | $records[.id] as $record
     | select($record and $record.created_at == .created_at) | . + $record'
 }
+
+# == subscribers.sh
+# Compares a promoted node with each of its peers, notes the rows that either lacks, and gives the peer its slot back.
+
+# Prints the promotions for which something can be done now.
+list_due_promotions() {
+  local records hold
+  records=$(get_keys_below plan-recovery/promotions/)
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  hold=$(get_hold_name)
+  { echo "${records}" && get_instances && get_keys_below /patroni/; } | jq_list_due_promotions -nr --arg hold "${hold}"
+}
+
+# == list-due-promotions.jq
+
+# Reads the records of promotions, the instances and Patroni's keys. Prints the nodes that are not held, and that are not
+# open yet or have a peer which has a primary or has been removed.
+jq_list_due_promotions() {
+  jq '
+    input as $records | input as $instances | input as $keys
+    | def has_primary: $keys["\(.)/leader"] | . and . != $hold;
+      $records | to_entries[] | select(.key | has_primary) | (.key / ":")[0] as $database
+    | select((.value.is_promoted | not)
+        or any(.value.peers | keys[] | "\($database):\(.)"; has_primary or (IN($instances[].scope) | not))).key' "$@"
+}
+
+# ==== 12. Replacement =================================================================================================
+# Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
+# surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
+
+# == join.sh
 
 # Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
 has_joined() {
@@ -1267,7 +1671,8 @@ has_joined() {
 set -euo pipefail
 exec 3>&2
 trap '' HUP PIPE # a dropped SSH session must not stop the recovery between two phases
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
+POSITION=0 # the first row of SCRIPTS that this run has not dealt with
 FINISHED=()
 AWAITED=()
 LEFT=() # what keeps the cluster from being as redundant as before

@@ -127,6 +127,14 @@ check_shared_functions() {
 
 # ---- functions
 
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: HOST_OF_SCRIPT, INCLUDED_HOSTS, LISTED_FILES
+
+# == bundle.sh
+
 # Prints the files that do not match SHA256SUMS, and fails if there are any.
 list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
 

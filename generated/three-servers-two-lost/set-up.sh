@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # set-up.sh: prepare this server of cluster acme for an incident
 #
-# Run it as root on every server, and again with every new bundle. It verifies this copy of the bundle, and runs two of
-# its scripts: install-timer schedules backups, rehearsals and monitoring and takes the first backup, and rehearse tests
-# a recovery from that backup. Without --apply this is a dry run.
+# Run it as root, or with sudo, on every server, and again with every new bundle. It verifies this copy of the bundle,
+# and runs two of its scripts: install-timer schedules backups, rehearsals and monitoring and takes the first backup, and
+# rehearse tests a recovery from that backup. Without --apply this is a dry run.
 #
 # Options:
 #   --apply   make the changes
@@ -17,11 +17,12 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
+readonly CLUSTER='acme'
 readonly RECOVERY_HOST='host-1'
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
@@ -40,13 +41,15 @@ main() {
   start_in_bundle "$@"
   if ! is_one_of "${HOST}" "${SERVERS[@]}"; then
     info "${HOST} is a client host, which needs only this copy of the bundle"
+    report_other_timers none
     return
   fi
   directory=$(find_backup_scripts)
   run_backup_script "${directory}/install-timer-on-${HOST}.sh"
   run_backup_script "${directory}/rehearse-on-${HOST}.sh"
   info "Monitoring reports $(bash "${directory}/watch.sh" | sed 's/ |.*//' || true)"
-  info "${HOST} is set up. In an incident, start with: cd ${PWD@Q} && bash triage.sh"
+  report_other_timers "plan-${CLUSTER}-${HOST}"
+  info "${HOST} is set up. In an incident, start with: bash ${PWD@Q}/triage.sh"
 }
 
 # A pre-incident bundle has them in the directory of each possible recovery host.
@@ -61,6 +64,20 @@ find_backup_scripts() {
   die 78 "this copy of the bundle has no scripts for ${HOST}" "unpack ${HOST}'s own archive here"
 }
 
+# A bundle with another cluster name, host ID or mode leaves the earlier timers running their old scripts. They are
+# recognized by this host's data directory, because several hosts may run on one machine.
+report_other_timers() {
+  local own_name="$1"
+  local script name data_dir="${DATA_DIR_OF["${HOST}"]}"
+  for script in {/usr/local/lib,/opt,/var/lib}/plan-*/before/snapshot-on-*.sh; do
+    name="${script%/before/*}" name="${name##*/}"
+    if [[ "${name}" != "${own_name}" ]] && grep -qsxF -- "readonly DATA_DIR=${data_dir@Q}" "${script}" \
+      && [[ -e "/etc/systemd/system/timers.target.wants/${name}-snapshot.timer" ]]; then
+      warn "the timers of an earlier bundle still run. To stop them: systemctl disable --now ${name}-{snapshot,rehearse,watch}.timer"
+    fi
+  done
+}
+
 # Exits unless the script has succeeded, so a dry run ends with the first one.
 run_backup_script() {
   local script="$1"
@@ -68,6 +85,14 @@ run_backup_script() {
 }
 
 # ---- functions
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, OPTIONS, PATH
+
+# == lists.sh
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -86,6 +111,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -116,6 +143,8 @@ has_address() {
   done
   return 1
 }
+
+# == options.sh
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
@@ -160,6 +189,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -173,7 +204,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -197,6 +230,30 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
+
 # Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
   local seconds="$1"
@@ -208,6 +265,8 @@ with_timeout() {
   if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
   return "${status}"
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -252,6 +311,35 @@ require_commands() {
     if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
   done
 }
+
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -320,16 +408,56 @@ has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: HOST, HOST_OF_SCRIPT, INCLUDED_HOSTS, LISTED_FILES
+
+# == bundle.sh
 
 # Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
 start_in_bundle() {
-  local changed
+  local changed command_line
   parse_options "$@"
-  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${SELF##*/} $*"; fi
+  printf -v command_line ' %q' "$0" "$@"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
+  require_no_busybox
   cd -- "${SELF%/*}/"
   if [[ -f SHA256SUMS ]] && ! changed=$(list_changed_files); then
     die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
@@ -409,23 +537,27 @@ list_missing_files() {
   done
 }
 
+# == machine.sh
+
 require_own_address() {
-  local address="${OPTIONS[--address]}"
+  local address="${OPTIONS[--address]}" translation
   if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
-  if ! has_address "${address}"; then
-    die 78 "this machine does not have the address ${address}" 'give one of its own: ip -o address'
+  if ! is_own_address "${address}"; then
+    translation=$(describe_declaring_translation "${address}")
+    die 78 "this machine does not have the address ${address}" "give one of its own (ip -o address). ${translation}"
   fi
 }
 
 # Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
 find_host() {
-  local matches
+  local matches translation
   matches=$(get_hosts_by_machine_id)
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
   HOST="${OPTIONS[--host]:-${matches}}"
   if [[ -z "${matches}" ]]; then
+    translation=$(describe_declaring_translation ADDRESS)
     die 78 'this machine has the address of no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
   elif [[ "${HOST}" == *' '* ]]; then
     die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
   elif ! is_listed "${HOST}" "${matches}"; then
@@ -447,7 +579,10 @@ get_hosts_by_machine_id() {
 get_hosts_by_address() (
   local own host address
   # Debian resolves a machine's own name to 127.0.1.1.
-  own=$(ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }')
+  own=$(
+    list_translated_addresses
+    ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
+  )
   for host in "${HOSTS[@]}"; do
     for address in ${ADDRESSES_OF["${host}"]}; do
       if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &
@@ -458,6 +593,6 @@ get_hosts_by_address() (
 
 set -euo pipefail
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 declare -A OPTIONS=()
 main "$@"

@@ -25,7 +25,7 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -129,16 +129,15 @@ run_probes() {
 
 # Prints the report, and exits with the status of the verdict.
 report_evidence() {
-  local is_root='false' has_certificates='false' rule evidence status
+  local is_root='false' has_certificates='false' evidence status
   if ((EUID == 0)); then is_root='true'; fi
   if [[ -r "${ETCDCTL_KEY}" ]]; then has_certificates='true'; fi
   cd -- "${SCRATCH}/probes"
   printf '%s\n' "${ENDPOINTS[@]}" >endpoints
-  rule=$(get_quorum_rule)
   evidence=$(grep -aH '' -- * | jq -Rn --arg cluster "${CLUSTER}" --arg inventory "${INVENTORY_DIGEST}" \
     --arg host "${HOST}" --arg hostname "${HOSTNAME}" --arg bash "${BASH_VERSION}" --arg limit "${LIMIT}" \
     --arg local_limit "${LOCAL_LIMIT}" --argjson is_root "${is_root}" \
-    --argjson has_certificates "${has_certificates}" "${rule}${EVIDENCE_JQ}")
+    --argjson has_certificates "${has_certificates}" "${EVIDENCE_JQ}")
   if [[ -n "${OPTIONS[--json]:-}" ]]; then printf '%s\n' "${evidence}"; fi
   jq -r "${REPORT_JQ}" <<<"${evidence}" | print_report
   status=$(jq '{kept: 0, lost: 3, unclear: 75, split: 78}[.verdict.state]' <<<"${evidence}")
@@ -147,7 +146,7 @@ report_evidence() {
 
 # With --json, standard output is reserved for the JSON.
 print_report() {
-  if [[ -n "${OPTIONS[--json]:-}" ]]; then cat >&2; else cat; fi
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then add_sudo >&2; else add_sudo; fi
 }
 
 # ---- jq programs
@@ -166,6 +165,36 @@ def with_orchestrator_advice($facts; $verdict):
     .remedy = "start a manager, or run triage.sh on one that is up. If none is left, run docker swarm leave --force "
       + "on every host, which stops its containers, then bash recover.sh on one server: it creates a new Swarm"
   else . end;
+
+# The rule for "is quorum lost". Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
+# stopped member with intact data. `voters` is the member list that the server reports, or null.
+
+def quorum_size: length / 2 | floor + 1;
+def ids_in(states): map(select(.state | IN(states)).id);
+
+# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+# Counts the voters that can run, in the list that comes closest to a majority.
+def count_voters:
+  ids_in("running", "startable") as $can_run
+  | reported_voter_lists
+  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+    | .missing = .required - (.available | length))
+  | min_by(.missing);
+
+# `hosts` are the servers that the verdict is due to.
+def assess_quorum:
+  count_voters as $count
+  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+    else {verdict: "lost", hosts: $count.available} end
+  | . + ($count | {required, missing,
+      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
 
 # Turns the output of the probes into the facts of evidence/1. A value that no probe reported stays null.
 # Input: "PROBE:LINE" lines. The functions below take an object with the lines of each probe.
@@ -283,6 +312,7 @@ def read_facts:
       services: (fields("services") | with_entries(select(.key | IN($hosts[].service)))),
       port_conflicts: read_port_conflicts($hosts), hanging_paths: (.hanging // []),
       orchestrator_state: fields(orchestrator_probe),
+      closed_nodes: [.closed[]? | select(contains(":"))],
       holds: ([.holds[]? | select(endswith(" held")) | rtrimstr(" held")] | unique),
       alarm: {name: fields("alarm").alarm, commands: [.alarm[]? | select(startswith("command ")) | ltrimstr("command ")]},
       recoveries: [pairs("recoveries") | {folder: .key, state: .value}],
@@ -290,7 +320,7 @@ def read_facts:
       extra: (reduce (pairs(keys[]) | select(.key == "evidence").value | objects) as $part ({}; . * $part))
     };
 
-# Applies the rule of phase 1 (get_quorum_rule) to the facts, and words its verdict.
+# Applies the rule of phase 1 (quorum-rule.jq) to the facts, and words its verdict.
 
 def servers_in(states): [.hosts[] | select(.etcd | IN(states)).id];
 def servers: [.hosts[] | select(.mode == "server").id];
@@ -397,6 +427,10 @@ def hold_finding:
   finding("problem"; "holds"; "a recovery keeps database node \(.) read-only: none of its instances is promoted")
   + {remedy: "start the hosts of its instances, then run on the recovery host: bash recover.sh"};
 
+def closed_node_finding:
+  finding("problem"; "closed"; "database node \(.) is closed to clients until its copy is verified")
+  + {remedy: "unless it is still running, run on this host: bash recover.sh"};
+
 def alarm_finding:
   if .name == "NOSPACE" then
     finding("problem"; "alarms"; "etcd is out of space, and rejects writes")
@@ -457,7 +491,7 @@ read_probes | read_facts | . as $facts | verdict as $verdict
     data, certificates, tools, services, snapshots, recoveries, holds,
     unanswered: [.checks[] | select(.status == null).name],
     findings: [
-      (.holds[] | hold_finding), (.alarm | alarm_finding),
+      (.holds[] | hold_finding), (.closed_nodes[] | closed_node_finding), (.alarm | alarm_finding),
       (.hosts[] | select(.mode == "server") | server_finding($verdict), clock_finding), membership_finding,
       (.port_conflicts[] | port_finding), service_finding, (.hanging_paths[] | hanging_path_finding),
       (.data | data_finding), tool_findings, (.recoveries[] | recovery_finding),
@@ -693,534 +727,24 @@ JQ
 
 # ---- functions
 
-# Checks the backups named by --from and the inventory, the newest local ones, and snapshots of earlier recoveries.
-# Only the first is worth waiting for.
-start_backup_checks() {
-  local listing file count=0
-  local -a newest=()
-  local -A seen=()
-  if is_backup_reachable "${DATA_DIR}/plan-recovery/snapshots"; then
-    listing=$(list_backup_files)
-    mapfile -t -n 10 newest <<<"${listing}"
-  fi
-  for file in "${OPTIONS[--from]:-}" "${PLANNED_BACKUP}" "${newest[@]}" "${DATA_DIR}"/plan-recovery/*-*/snapshot.db; do
-    if [[ -z "${file}" || -n "${seen["${file}"]:-}" ]]; then continue; fi
-    seen["${file}"]='yes'
-    if ! is_backup_reachable "${file}" || [[ ! -f "${file}" ]]; then continue; fi
-    count=$((count + 1))
-    start_check "snapshot.${count}" "backup ${file} is intact" check_backup_file "${file}" "${count}"
-    if ((count > 1)); then make_probe_optional; fi
-  done
-}
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
 
-# Like is_responding, but also notes the path for the report.
-is_backup_reachable() {
-  local path="$1"
-  if is_responding "${path}"; then return 0; fi
-  printf '%s\n' "${path}" >>"${SCRATCH}/probes/hanging"
-  return 1
-}
+# == data-directory.sh
 
-get_backup_kind() {
-  local file="$1"
-  local format size
-  format=$(get_backup_format "${file}")
-  size=$(stat -L -c %s -- "${file}")
-  if [[ "${format}" == 'age' ]]; then
-    echo encrypted
-  elif [[ "${format}" != 'snapshot' ]]; then
-    echo archive
-  elif ((size % 512 == 0)); then
-    echo raw
-  else
-    echo saved
-  fi
-}
-
-check_backup_file() {
-  local file="$1" number="$2"
-  local directory="${SCRATCH}/backup.${number}" status=0 kind manifest backup_ca own_ca
-  printf 'path %s\n' "${file}"
-  stat -L -c $'bytes %s\nmodified %Y' -- "${file}"
-  kind=$(get_backup_kind "${file}")
-  echo "kind ${kind}"
-  if [[ "${kind}" == 'archive' ]] && manifest=$(tar -xOf "${file}" --occurrence manifest.json); then
-    echo "manifest ${manifest//$'\n'/}"
-  fi
-
-  # One at a time, so that the first is verified even if the time runs out.
-  while ((number > 1)) && [[ ! -e "${SCRATCH}/probes/snapshot.$((number - 1)).status" ]]; do sleep 0.1; done
-  if is_one_of "${kind}" saved raw; then require_etcd_tools 'etcdutl'; fi
-  open_backup "${file}" "${directory}" & # in a condition, errexit would not apply to it
-  wait "$!" || status="$?"
-  if ((status == 78)) && [[ "${kind}" == 'saved' ]] && ! has_valid_trailer "${file}"; then
-    echo 'checksum bad'
-  elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # there, the key may be at fault
-    echo 'kind broken'
-  fi
-  if ((status != 0)); then exit "${status}"; fi
-
-  manifest=$(<"${directory}/manifest.json")
-  echo "manifest ${manifest//$'\n'/}"
-  if [[ "${kind}" != 'raw' ]]; then echo 'checksum good'; fi
-  backup_ca=$(jq -r .ca <<<"${manifest}")
-  if own_ca=$(get_ca_fingerprint certificates/ca.crt) && [[ "${own_ca}" != "${backup_ca}" ]]; then
-    die 78 "${file} belongs to a cluster with another CA" 'use a backup of this cluster'
-  fi
-  echo "ca \"${backup_ca}\""
-}
-
-# Prints the ranking and the next command. Exits with 78 if no host can be recommended.
-compare_evidence() {
-  local file inputs='' excluded now preferred comparison host backup
-  for file in "$@"; do
-    if [[ ! -r "${file}" || -d "${file}" ]]; then die 78 "cannot read ${file}" 'name the files written by triage.sh --json'; fi
-    inputs+=$(jq -Rs --arg file "${file}" 'try {$file, evidence: fromjson} catch {$file, problem: "not valid JSON"}' -- "${file}")
-  done
-  excluded=$(jq -Rc 'split(",")' <<<"${OPTIONS[--without]:-}")
-  printf -v now '%(%s)T' -1
-  preferred=$(get_planned_host "${SELF%/*}")
-  comparison=$(jq -s --argjson now "${now}" --argjson without "${excluded}" --arg preferred "${preferred}" \
-    "${COMPARE_JQ}" <<<"${inputs}")
-  if [[ -n "${OPTIONS[--json]:-}" ]]; then printf '%s\n' "${comparison}"; else jq -r '.lines[]' <<<"${comparison}"; fi
-
-  host=$(jq -r '.host // empty' <<<"${comparison}")
-  if [[ -z "${host}" ]]; then exit 78; fi
-  backup=$(jq -r '.snapshot.path // empty' <<<"${comparison}")
-  print_recovery_command "${host}" "${backup}" | print_report
-}
-
-# Prints the recovery host of the plan in a directory, or nothing.
-get_planned_host() {
-  local directory="$1"
-  jq -r .recovery.host "${directory}/plan.json" 2>/dev/null || true
-}
-
-print_recovery_command() {
-  local host="$1" backup="$2"
-  local directory planned_host
-  for directory in "${SELF%/*}" "${SELF%/*}/${host}" "${SELF%/*/*}/${host}"; do
-    planned_host=$(get_planned_host "${directory}")
-    if [[ "${planned_host}" == "${host}" ]]; then
-      echo "Bundle: ${directory}"
-      echo "Next: on ${host}, in its copy of that directory, run: bash recover.sh${backup:+ --from ${backup@Q}}"
-      return
-    fi
-  done
-  echo "Next: this bundle has no plan for ${host}. On a workstation, run plan choose with the same files and the inventory."
-}
-
-get_client_urls() {
-  local row mode client_url
-  for row in "${ENDPOINTS[@]}"; do
-    read -r _ mode _ _ _ client_url _ <<<"${row}"
-    if [[ "${mode}" == 'server' ]]; then echo "${client_url}"; fi
-  done | paste -sd ,
-}
-
-# Prints "DATABASE:NODE held" for each hold. etcd has them all, but only while it has a leader.
-collect_holds() {
-  local endpoints
-  list_hold_files | sed 's/$/ held/'
-  endpoints=$(get_client_urls)
-  ETCDCTL_ENDPOINTS="${endpoints}" etcdctl_within "${LIMIT}" get --prefix --keys-only plan-recovery/holds/ \
-    | sed -n 's,^plan-recovery/holds/\(.*\),\1 held,p'
-}
-
-# With an alarm, etcd keeps its leader but rejects writes. Prints the alarm, and the commands that clear NOSPACE.
-collect_alarm() {
-  local response endpoints
-  response=$(etcd_http_request "${LIMIT}" "${CLIENT_URL}/health?serializable=true")
-  if [[ ! "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then return; fi
-  echo "alarm ${BASH_REMATCH[1]}"
-  endpoints=$(get_client_urls)
-  printf 'command %s\n' "(cd ${DATA_DIR@Q} && export PATH=${PATH@Q} ETCDCTL_ENDPOINTS=${endpoints@Q}" \
-    '  ETCDCTL_CACERT=certificates/ca.crt ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key' \
-    "  ETCDCTL_USER=\$(jq -r '.etcd_username + \":\" + .etcd_password' generated.config.json)" \
-    '  export ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY ETCDCTL_USER ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT=1h' \
-    "  etcdctl compact --physical \"\$(etcdctl get -w json / | jq .header.revision)\"" \
-    '  etcdctl defrag; etcdctl alarm disarm)'
-}
-
-# Sets the variables that describe this host, and changes to its data directory.
-load_local_host() {
-  local row
-  row=$(get_local_endpoint)
-  read -r _ MODE SERVICE ADDRESS API_URL CLIENT_URL PEER_URL DATA_DIR <<<"${row}"
-  cd -P -- "${DATA_DIR}" 2>/dev/null || cd -- "${SCRATCH}"
-  load_credentials "${DATA_DIR}" || true # the certificates are enough
-}
-
-start_data_probes() {
-  start_probe recoveries collect_recoveries
-  if [[ "${MODE}" == 'client' ]]; then return; fi
-  start_probe data collect_data_files
-  start_probe holds collect_holds
-  start_probe alarm collect_alarm
-  if [[ -d certificates ]]; then start_check certificates 'the etcd certificates are valid' check_certificates; fi
-  start_backup_checks
-}
-
-collect_service_state() {
-  local field="$1"
-  local state
-  state=$(get_service_state)
-  echo "state ${state}"
-  printf 'evidence {"controlPlane": {"%s": "%s"}}\n' "${field}" "${state/stopped/gone}"
-}
-
-collect_tools() {
-  local name
-  local -a etcd_tools=('etcdctl')
-  if [[ "${MODE}" == 'server' ]]; then etcd_tools+=('etcd' 'etcdutl'); fi
-  for name in "$@" "${etcd_tools[@]}"; do
-    if ! type -P "${name}" >/dev/null; then
-      echo "${name} missing"
-    elif is_one_of "${name}" "${etcd_tools[@]}" && ! (require_etcd_tools "${name}") 3>/dev/null; then
-      echo "${name} unusable"
-    else
-      echo "${name} ok"
-    fi
-  done
-}
-
-check_certificates() {
-  local fingerprint name expiry
-  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
-  echo "fingerprint \"${fingerprint}\""
-  for name in ca etcd-user etcd-server; do
-    if expiry=$(get_earliest_expiry "certificates/${name}.crt"); then echo "${name} ${expiry}"; fi
-  done
-  require_valid_certificates certificates
-  require_certified_address certificates
-}
-
-# Reads only file metadata, because a running etcd holds the database.
-collect_data_files() {
-  local database='etcd/member/snap/db' lock_status=0
-  local -a logs=(etcd/member/wal/*.wal) raft_snapshots=(etcd/member/snap/*.snap)
-  if [[ ! -f "${database}" ]]; then
-    printf '%s\n' 'database absent' 'inUse false'
-    return
-  fi
-  echo 'database file'
-  flock --shared --nonblock --conflict-exit-code 75 "${database}" true || lock_status="$?"
-  if ((lock_status == 0)); then echo 'inUse false'; elif ((lock_status == 75)); then echo 'inUse true'; fi
-  date -u -r "${database}" '+lastWrite %FT%TZ'
-  stat -L -c 'databaseBytes %s' "${database}"
-  if [[ "${logs[-1]}" =~ -([0-9a-f]{16})\.wal$ ]]; then # named after the index that follows the previous file
-    echo "logFiles ${#logs[@]}"
-    echo "raftIndexAtLeast $((16#${BASH_REMATCH[1]} > 0 ? 16#${BASH_REMATCH[1]} - 1 : 0))"
-  fi
-  if [[ "${raft_snapshots[-1]}" =~ ([0-9a-f]{16})-([0-9a-f]{16})\.snap$ ]]; then
-    echo "snapTerm $((16#${BASH_REMATCH[1]}))"
-    echo "snapIndex $((16#${BASH_REMATCH[2]}))"
-  fi
-  du -sb etcd/member/ | awk '{ print "bytes", $1 }'
-}
-
-collect_recoveries() {
-  local directory state marker
-  for directory in plan-recovery/*-[0-9]*; do
-    if [[ ! -e "${directory}/id" && ! -d "${directory}/before" ]]; then continue; fi
-    state='begun'
-    # Each pair is a marker and the state that it proves, in the order in which they appear.
-    for marker in before/etcd:restored started:started cleared:cleared returned:returned '*-reattach-on-*.done:returned' \
-      '*-join-on-*.done:returned' '*-verify-on-*.done:closed' closed:closed superseded:closed undone:undone; do
-      if compgen -G "${directory}/${marker%:*}" >/dev/null; then state="${marker#*:}"; fi
-    done
-    echo "${directory##*/} ${state}"
-  done
-}
-
-create_copy_dir() {
-  local parent="$1"
-  local resolved
-  resolved=$(realpath -m -- "${parent}")
-  if [[ "${parent}" != /* || "${resolved}/" == "${PWD}/"* ]] \
-    || ! COPY_DIR=$(mktemp -d "${resolved}/plan-triage.XXXXXXXX" 2>/dev/null); then
-    die 64 "cannot copy the data to ${parent}" "give --deep the absolute path of a writable directory outside ${DATA_DIR}"
-  fi
-}
-
-# A stopped member's log may be ahead of its database, so only etcd can tell its revision. It runs on a copy.
-check_stopped_member() {
-  local client_url='http://127.0.0.1:32379' peer_url='http://127.0.0.1:32380'
-  local etcd_pid last_line
-  if [[ ! -f etcd/member/snap/db ]] || ! flock --shared --nonblock etcd/member/snap/db true; then
-    die 75 '--deep was skipped: the etcd data is in use or missing' 'use it only on a stopped member'
-  fi
-  if is_listening "${client_url}"; then die 75 "${client_url} is in use" 'wait for the other script to finish'; fi
-  require_etcd_tools 'etcd'
-  require_space_for_copy
-  cp -aL --sparse=always -- etcd "${COPY_DIR}/etcd"
-  etcd --name "${HOST}" --data-dir "${COPY_DIR}/etcd" --force-new-cluster --listen-client-urls "${client_url}" \
-    --advertise-client-urls "${client_url}" --listen-peer-urls "${peer_url}" >"${COPY_DIR}/log" 2>&1 &
-  etcd_pid="$!"
-  until http_request 5 "${client_url}/metrics" | filter_metrics | grep -E '^(revision|keys|memberId) '; do
-    if [[ ! -d "/proc/${etcd_pid}" ]]; then
-      last_line=$(grep -m 1 -E '"level":"(panic|fatal)"|^panic' "${COPY_DIR}/log") || last_line='no error was logged'
-      die 78 "etcd does not start on a copy of the data: ${last_line:0:300}" \
-        'recover on another server, or run bash recover.sh here: it lists the backups if the data is unusable'
-    fi
-    sleep 0.5
-  done
-  http_request 5 --include "${peer_url}/members" || true
-  kill -KILL "${etcd_pid}"
-}
-
-require_space_for_copy() {
-  local size free memory
-  size=$(du -skL etcd | cut -f 1)
-  free=$(df -k --output=avail -- "${COPY_DIR}" | tail -n 1)
-  memory=$(awk '$1 == "MemAvailable:" { print $2 }' /proc/meminfo)
-  if [[ "${COPY_DIR}" == /dev/shm/* ]] && ((memory < free)); then free="${memory}"; fi
-  if ((free < size * 2 + 65536)); then
-    die 75 "${COPY_DIR%/*} has $((free)) KiB free, too little to open a copy of ${size} KiB" \
-      'name a directory on a larger disk: bash triage.sh --deep DIR'
-  fi
-}
-
-start_network_probes() {
-  local row mode api_url client_url peer_url
-  for row in "${!ENDPOINTS[@]}"; do
-    read -r _ mode _ _ api_url client_url peer_url _ <<<"${ENDPOINTS[row]}"
-    if [[ "${mode}" == 'server' ]]; then
-      start_probe "client.${row}" collect_health "${client_url}"
-      start_probe "metrics.${row}" collect_metrics "${client_url}"
-      start_probe "peer.${row}" collect_membership "${peer_url}" "${SCRATCH}/probes/metrics.${row}"
-    elif ((row >= 100)); then
-      continue # clients do not affect the verdict, and too many probes would starve the others
-    fi
-    start_probe "api.${row}" collect_api_status "${api_url}"
-  done
-}
-
-# Ends the probe unless the port is open. Unlike is_listening, it tells a refusal, which proves that the machine is up,
-# from silence. Bash reports the errno only as text.
-require_open_port() {
-  local endpoint="${1#*://}"
-  local error
-  endpoint="${endpoint//[][]/}"
-  echo 'port unreachable' # stands if the attempt times out
-  # shellcheck disable=SC2016  # expanded by the inner bash
-  if error=$(timeout "${LIMIT}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1); then
-    echo 'port open'
-    return
-  fi
-  if [[ "${error}" == *'Connection refused'* ]]; then echo 'port closed'; fi
-  exit 0
-}
-
-collect_api_status() {
-  local url="$1"
-  require_open_port "${url}"
-  api_request "${LIMIT}" -o /dev/null -w 'http %{http_code}\n' "${url}/v1/hosts"
-}
-
-collect_health() {
-  local url="$1"
-  require_open_port "${url}"
-  etcd_http_request "${LIMIT}" -S --include "${url}/health?exclude=NOSPACE&exclude=CORRUPT"
-  printf '\nreceived %(%s)T\n' -1
-  # The header of this response has the raft term. It needs neither a leader nor a login.
-  etcd_http_request "${LIMIT}" --data-binary '{"linearizable": false}' "${url}/v3/cluster/member/list"
-}
-
-collect_metrics() {
-  local url="$1"
-  etcd_http_request "${LIMIT}" "${url}/metrics" | filter_metrics
-}
-
-filter_metrics() {
-  sed -n -e 's/^etcd_server_has_leader /hasLeader /p' \
-    -e 's/^etcd_debugging_mvcc_current_revision /revision /p' \
-    -e 's/^etcd_debugging_mvcc_keys_total /keys /p' \
-    -e 's/^etcd_server_proposals_applied_total /raftIndex /p' \
-    -e 's/^etcd_server_proposals_committed_total /committed /p' \
-    -e 's/^etcd_mvcc_db_total_size_in_bytes /databaseBytes /p' \
-    -e 's/^etcd_server_id{server_id=\("[0-9a-f]*"\)}.*/memberId \1/p'
-}
-
-collect_membership() {
-  local url="$1" metrics_file="$2"
-  require_open_port "${url}"
-  etcd_http_request "${LIMIT}" --http1.1 --include "${url}/members"
-  # Asking for the revision here makes the member hash all of its keys, so give the metrics a head start.
-  sleep 0.5
-  if [[ ! -s "${metrics_file}" ]]; then
-    echo
-    etcd_http_request "${LIMIT}" --http1.1 -X GET --data-binary '{}' "${url}/members/hashkv"
-  fi
-}
-
-# Phase 1 can revive only a Swarm that this machine still manages, unlocked and with a valid certificate.
-check_swarm() {
-  local state docker_root complaint
-  local start_over='if no other manager is left, run docker swarm leave --force; phase 1 then creates a new Swarm'
-  if ! DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>"${SCRATCH}/docker-error"); then DOCKER_INFO='{}'; fi
-  state=$(get_swarm_state)
-  echo "evidence {\"swarm\": {\"state\": \"${state}\"}}"
-  complaint=$(get_docker_info '.ServerErrors[0] // .Swarm.Error')
-  if [[ "${state}" == 'down' ]]; then
-    die 75 "Docker does not respond: ${complaint:-$(<"${SCRATCH}/docker-error")}" 'systemctl status docker'
-  fi
-
-  # If etcd has quorum, findings.jq gives its own advice, which needs the address.
-  get_docker_info '"address \(.Swarm.NodeAddr | strings)"'
-  docker_root=$(get_docker_info .DockerRootDir)
-  if has_expired "${docker_root}/swarm/certificates/swarm-node.crt"; then
-    die 78 "this node's Swarm certificate has expired, so the Swarm cannot be revived here" "check the clock; ${start_over}"
-  elif [[ "${state}" != 'locked' ]] && grep -qs ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
-    echo 'evidence {"swarm": {"autolocked": true}}'
-    die 78 'the Swarm is autolocked, so it cannot be revived' \
-      "while it has a leader, run docker swarm update --autolock=false; ${start_over}"
-  fi
-  if [[ "${state}" == 'worker' ]] && ! has_reachable_manager; then
-    echo 'orphaned true'
-    die 78 'this Swarm worker cannot reach any manager' "start a manager; ${start_over}"
-  fi
-  case "${state}:${MODE}" in
-    manager:* | worker:client) ;;
-    leaderless:* | recovering:*)
-      echo 'revivable true'
-      die 78 'this Swarm manager cannot reach a leader' 'start the other managers; if most are lost, phase 1 revives the Swarm'
-      ;;
-    worker:*) die 78 'this server is a Swarm worker, so it cannot be the recovery host' \
-      "promote it with docker node promote; ${start_over}" ;;
-    inactive:*) die 78 'this machine is not in a Swarm' \
-      'recover on a surviving manager if there is one; here, phase 1 needs the stack file or a backup archive to create a new Swarm' ;;
-    locked:*) die 78 'the Swarm is locked' 'docker swarm unlock' ;;
-    pending:*) die 75 'this machine is still connecting to its Swarm' 'run triage.sh again in a minute' ;;
-    *) die 78 "the Swarm is in state ${state}: ${complaint}" "systemctl restart docker; ${start_over}" ;;
-  esac
-}
-
-get_swarm_state() {
-  local node
-  node=$(get_docker_info '.Swarm | "\(.LocalNodeState // ""):\(.ControlAvailable)"')
-  case "${node}" in
-    :*) echo down ;;
-    active:true) if docker_once node ls --quiet >/dev/null 2>&1; then echo manager; else echo leaderless; fi ;;
-    active:*) echo worker ;;
-    pending:true) echo recovering ;;
-    *) echo "${node%:*}" ;;
-  esac
-}
-
-# Also succeeds if Docker names no manager, because that proves nothing.
-has_reachable_manager() {
-  local listing listening
-  local -a managers
-  listing=$(get_docker_info '[.Swarm.RemoteManagers[]?.Addr] | join(" ")')
-  read -ra managers <<<"${listing}"
-  listening=$(get_listening "${LIMIT}" "${managers[@]}")
-  [[ -z "${listing}" || -n "${listening}" ]]
-}
-
-has_expired() {
-  local certificate="$1"
-  local expiry now
-  printf -v now '%(%s)T' -1
-  expiry=$(get_earliest_expiry "${certificate}") && ((expiry < now))
-}
-
-collect_replicas() { with_timeout "${LIMIT}" docker service ls --format '{{.Name}} {{.Replicas}}'; }
-
-# Runs a command in the background. Its output goes to probes/NAME, and its exit status to NAME.status. A probe that
-# times out has no status, but what it printed until then still counts.
-start_probe() {
-  local result="${SCRATCH}/probes/$1"
-  (
-    trap 'echo "$?" >"${result}.status"' EXIT
-    "${@:2}"
-  ) >"${result}" 2>&1 3>&1 </dev/null &
-  AWAITED_PROBES+=("$!")
-}
-
-# Lets the latest probe run for LIMIT seconds, and beyond that only while others are still running.
-make_probe_optional() { unset 'AWAITED_PROBES[-1]'; }
-
-# Starts a probe that becomes a finding: the claim if it succeeds, otherwise the error that it exits with.
-start_check() {
-  local name="$1" claim="$2"
-  printf '%s\n' "${claim}" >"${SCRATCH}/probes/${name}.claim"
-  start_probe "${name}" "${@:3}"
-}
-
-wait_for_probes() {
-  local seconds="$1"
-  local started="${SECONDS}" running
-  while running=$(jobs -rp) && [[ -n "${running}" ]] && ((SECONDS - started <= seconds)); do
-    if ((SECONDS - started > LIMIT)) && ! has_awaited_probe "${running}"; then break; fi
-    sleep 0.1
-  done
-  disown -a # or bash would report each killed job
-  kill_descendants "$$"
-}
-
-has_awaited_probe() {
-  local running="$1"
-  local pid
-  for pid in "${AWAITED_PROBES[@]}"; do
-    if is_listed "${pid}" "${running}"; then return 0; fi
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
   done
   return 1
 }
 
-# Each parent is stopped first, so that it cannot report its child's death as a result.
-kill_descendants() {
-  local parent="$1"
-  local child children=''
-  read -r children <"/proc/${parent}/task/${parent}/children" || true
-  for child in ${children}; do
-    kill -STOP "${child}" || continue
-    kill_descendants "${child}"
-    kill -KILL "${child}" || true
-  done
-} 2>/dev/null
-
-remove_probe_files() {
-  disown -a
-  kill_descendants "$$"
-  rm -rf -- "${SCRATCH:?}" ${COPY_DIR:+"${COPY_DIR}"}
-}
-
-# Prints the row of ENDPOINTS for this host's first address.
-get_local_endpoint() {
-  local row
-  for row in "${ENDPOINTS[@]}"; do
-    if [[ "${row%% *}" == "${HOST}" ]]; then
-      printf '%s\n' "${row}"
-      return
-    fi
-  done
-}
-
-# Prints the earliest expiry of the given certificates, in epoch seconds. Fails if any is unreadable.
-get_earliest_expiry() {
-  local file not_after month day clock year timestamp expiry earliest=''
-  local -A months=([Jan]=1 [Feb]=2 [Mar]=3 [Apr]=4 [May]=5 [Jun]=6 [Jul]=7 [Aug]=8 [Sep]=9 [Oct]=10 [Nov]=11 [Dec]=12)
-  for file in "$@"; do
-    not_after=$(openssl x509 -noout -enddate -in "${file}" 2>/dev/null) || return
-    # Converted to ISO 8601, because the date of uutils does not read openssl's format.
-    read -r month day clock year _ <<<"${not_after#notAfter=}"
-    printf -v timestamp '%s-%02d-%02dT%sZ' "${year}" "${months["${month}"]}" "${day#0}" "${clock}"
-    expiry=$(date -u -d "${timestamp}" +%s) || return
-    if [[ -z "${earliest}" ]] || ((expiry < earliest)); then
-      earliest="${expiry}"
-    fi
-  done
-  echo "${earliest}"
-}
-
-# Prints DATABASE:NODE for each promotion hold that a recovery on this host has not released.
-list_hold_files() {
-  local file
-  for file in plan-recovery/holds/*:*; do
-    if [[ -e "${file}" && "${file}" != *.new ]]; then printf '%s\n' "${file##*/}"; fi
-  done
-}
+# == lists.sh
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -1239,6 +763,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -1274,6 +800,8 @@ http_request() {
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
+
+# == options.sh
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
@@ -1318,6 +846,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -1331,7 +861,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -1354,6 +886,30 @@ die() {
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
 }
+
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -1402,6 +958,8 @@ die_waiting() {
   local limit="$1" subject="$2"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -1487,6 +1045,13 @@ require_gnu_tar() {
   require_version 1.29 tar --version
 }
 
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+
+# == former-addresses.sh
+# Finds what still uses the address that a host had before it moved.
+
 # Succeeds if a certificate is valid for a host name or an IP address.
 covers_address() {
   local certificate="$1" address="$2"
@@ -1497,11 +1062,36 @@ covers_address() {
   [[ "${verdict}" == *'does match'* ]]
 }
 
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+
+# == api.sh
+
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
   local seconds="$1"
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
+
+# == etcd-client.sh
 
 etcdctl_within() {
   local seconds="$1"
@@ -1510,11 +1100,21 @@ etcdctl_within() {
   with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
 }
 
+# == members.sh
+
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, HOST
+
+# == credentials.sh
 
 # The password goes into the environment, because any user can read a command line.
 load_credentials() {
@@ -1560,15 +1160,18 @@ get_ca_fingerprint() {
   openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
 }
 
+# == machine.sh
+
 # Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
 find_host() {
-  local matches
+  local matches translation
   matches=$(get_hosts_by_machine_id)
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
   HOST="${OPTIONS[--host]:-${matches}}"
   if [[ -z "${matches}" ]]; then
+    translation=$(describe_declaring_translation ADDRESS)
     die 78 'this machine has the address of no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS"
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
   elif [[ "${HOST}" == *' '* ]]; then
     die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
   elif ! is_listed "${HOST}" "${matches}"; then
@@ -1590,7 +1193,10 @@ get_hosts_by_machine_id() {
 get_hosts_by_address() (
   local own host address
   # Debian resolves a machine's own name to 127.0.1.1.
-  own=$(ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }')
+  own=$(
+    list_translated_addresses
+    ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
+  )
   for host in "${HOSTS[@]}"; do
     for address in ${ADDRESSES_OF["${host}"]}; do
       if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &
@@ -1598,6 +1204,8 @@ get_hosts_by_address() (
   done
   wait
 )
+
+# == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -1650,6 +1258,9 @@ get_latest_container() {
   die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
 }
 
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
 # Reads paths inside a container, and prints where its mounts put them on this host.
 map_container_paths() {
   local mounts="$1"
@@ -1657,6 +1268,10 @@ map_container_paths() {
     | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
     | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
 }
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {
@@ -1698,6 +1313,8 @@ probe_service_existence() {
     echo "${if_absent}"
   fi
 }
+
+# == swarm/service.sh
 
 # Prints running or stopped for this host's Control Plane.
 get_service_state() {
@@ -1760,46 +1377,79 @@ has_data_dir_among() {
   return 1
 }
 
-# The rule for "is quorum lost", in jq. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
-# stopped member with intact data. `voters` is the member list that the server reports, or null.
-get_quorum_rule() {
-  cat <<'JQ'
-def quorum_size: length / 2 | floor + 1;
-def ids_in(states): map(select(.state | IN(states)).id);
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
 
-# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
-def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+# == progress.sh
+# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
+# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
 
-# Counts the voters that can run, in the list that comes closest to a majority.
-def count_voters:
-  ids_in("running", "startable") as $can_run
-  | reported_voter_lists
-  | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-    | .missing = .required - (.available | length))
-  | min_by(.missing);
-
-# `hosts` are the servers that the verdict is due to.
-def assess_quorum:
-  count_voters as $count
-  | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-    elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-    elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-    elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-    else {verdict: "lost", hosts: $count.available} end
-  | . + ($count | {required, missing,
-      tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-JQ
+# Prints the state of the recovery in a directory: how it was given up, or else its stage.
+#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
 }
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
+#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
+#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Only the recovery host has the file `source`.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
 
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
 list_archives() {
-  local file
-  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
     fi
   done | sort -rn | cut -f 2-
 }
@@ -1978,6 +1628,10 @@ open_backup() {
   fi
 }
 
+# == encoding.sh
+# An archive may be encrypted, compressed, or both in either order. The content decides, because files get renamed in
+# transit.
+
 # Prints archive, snapshot, or the program that decodes the file.
 get_backup_format() {
   local file="$1" magic
@@ -2080,6 +1734,9 @@ stream_snapshot() {
   fi
 }
 
+# == share.sh
+# Backups may be on a network share, which the outage that took the servers can take too.
+
 # Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
 # path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
 is_responding() {
@@ -2094,11 +1751,590 @@ require_responding() {
   if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
 }
 
+# ==== 15. Monitoring ==================================================================================================
+# Observes the hosts and the cluster, and changes neither. triage.sh reports what an incident has left, and watch.sh
+# warns before one.
+#
+# Sets: ADDRESS, API_URL, AWAITED_PROBES, CLIENT_URL, COPY_DIR, DATA_DIR, DOCKER_INFO, MODE, PEER_URL, SERVICE
+# State in plan-recovery/, on disk or in etcd: closed, holds, snapshots
+
+# == triage/backups.sh
+# The backups that triage.sh offers as restore sources.
+
+# Checks the backups named by --from and the inventory, the newest local ones, and snapshots of earlier recoveries.
+# Only the first is worth waiting for.
+start_backup_checks() {
+  local listing file count=0
+  local -a newest=()
+  local -A seen=()
+  if is_backup_reachable "${DATA_DIR}/plan-recovery/snapshots"; then
+    listing=$(list_backup_files)
+    mapfile -t -n 10 newest <<<"${listing}"
+  fi
+  for file in "${OPTIONS[--from]:-}" "${PLANNED_BACKUP}" "${newest[@]}" "${DATA_DIR}"/plan-recovery/*-*/snapshot.db; do
+    if [[ -z "${file}" || -n "${seen["${file}"]:-}" ]]; then continue; fi
+    seen["${file}"]='yes'
+    if ! is_backup_reachable "${file}" || [[ ! -f "${file}" ]]; then continue; fi
+    count=$((count + 1))
+    start_check "snapshot.${count}" "backup ${file} is intact" check_backup_file "${file}" "${count}"
+    if ((count > 1)); then make_probe_optional; fi
+  done
+}
+
+# Like is_responding, but also notes the path for the report.
+is_backup_reachable() {
+  local path="$1"
+  if is_responding "${path}"; then return 0; fi
+  printf '%s\n' "${path}" >>"${SCRATCH}/probes/hanging"
+  return 1
+}
+
+get_backup_kind() {
+  local file="$1"
+  local format size
+  format=$(get_backup_format "${file}")
+  size=$(stat -L -c %s -- "${file}")
+  if [[ "${format}" == 'age' ]]; then
+    echo encrypted
+  elif [[ "${format}" != 'snapshot' ]]; then
+    echo archive
+  elif ((size % 512 == 0)); then
+    echo raw
+  else
+    echo saved
+  fi
+}
+
+check_backup_file() {
+  local file="$1" number="$2"
+  local directory="${SCRATCH}/backup.${number}" status=0 kind manifest backup_ca own_ca
+  printf 'path %s\n' "${file}"
+  stat -L -c $'bytes %s\nmodified %Y' -- "${file}"
+  kind=$(get_backup_kind "${file}")
+  echo "kind ${kind}"
+  if [[ "${kind}" == 'archive' ]] && manifest=$(tar -xOf "${file}" --occurrence manifest.json); then
+    echo "manifest ${manifest//$'\n'/}"
+  fi
+
+  # One at a time, so that the first is verified even if the time runs out.
+  while ((number > 1)) && [[ ! -e "${SCRATCH}/probes/snapshot.$((number - 1)).status" ]]; do sleep 0.1; done
+  if is_one_of "${kind}" saved raw; then require_etcd_tools 'etcdutl'; fi
+  open_backup "${file}" "${directory}" & # in a condition, errexit would not apply to it
+  wait "$!" || status="$?"
+  if ((status == 78)) && [[ "${kind}" == 'saved' ]] && ! has_valid_trailer "${file}"; then
+    echo 'checksum bad'
+  elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # there, the key may be at fault
+    echo 'kind broken'
+  fi
+  if ((status != 0)); then exit "${status}"; fi
+
+  manifest=$(<"${directory}/manifest.json")
+  echo "manifest ${manifest//$'\n'/}"
+  if [[ "${kind}" != 'raw' ]]; then echo 'checksum good'; fi
+  backup_ca=$(jq -r .ca <<<"${manifest}")
+  if own_ca=$(get_ca_fingerprint certificates/ca.crt) && [[ "${own_ca}" != "${backup_ca}" ]]; then
+    die 78 "${file} belongs to a cluster with another CA" 'use a backup of this cluster'
+  fi
+  echo "ca \"${backup_ca}\""
+}
+
+# == triage/compare.sh
+# triage.sh --compare.
+
+# Prints the ranking and the next command. Exits with 78 if no host can be recommended.
+compare_evidence() {
+  local file inputs='' excluded now preferred comparison host backup
+  for file in "$@"; do
+    if [[ ! -r "${file}" || -d "${file}" ]]; then die 78 "cannot read ${file}" 'name the files written by triage.sh --json'; fi
+    inputs+=$(jq -Rs --arg file "${file}" 'try {$file, evidence: fromjson} catch {$file, problem: "not valid JSON"}' -- "${file}")
+  done
+  excluded=$(jq -Rc 'split(",")' <<<"${OPTIONS[--without]:-}")
+  printf -v now '%(%s)T' -1
+  preferred=$(get_planned_host "${SELF%/*}")
+  comparison=$(jq -s --argjson now "${now}" --argjson without "${excluded}" --arg preferred "${preferred}" \
+    "${COMPARE_JQ}" <<<"${inputs}")
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then printf '%s\n' "${comparison}"; else jq -r '.lines[]' <<<"${comparison}"; fi
+
+  host=$(jq -r '.host // empty' <<<"${comparison}")
+  if [[ -z "${host}" ]]; then exit 78; fi
+  backup=$(jq -r '.snapshot.path // empty' <<<"${comparison}")
+  print_recovery_command "${host}" "${backup}" | print_report
+}
+
+# Prints the recovery host of the plan in a directory, or nothing.
+get_planned_host() {
+  local directory="$1"
+  jq -r .recovery.host "${directory}/plan.json" 2>/dev/null || true
+}
+
+print_recovery_command() {
+  local host="$1" backup="$2"
+  local directory planned_host
+  for directory in "${SELF%/*}" "${SELF%/*}/${host}" "${SELF%/*/*}/${host}"; do
+    planned_host=$(get_planned_host "${directory}")
+    if [[ "${planned_host}" == "${host}" ]]; then
+      echo "Bundle: ${directory}"
+      echo "Next: on ${host}, in its copy of that directory, run: bash recover.sh${backup:+ --from ${backup@Q}}"
+      return
+    fi
+  done
+  echo "Next: this bundle has no plan for ${host}. On a workstation, run plan choose with the same files and the inventory."
+}
+
+# == triage/etcd.sh
+# What triage.sh reports beyond quorum: etcd's alarms, and the promotion holds of a recovery.
+
+get_client_urls() {
+  local row mode client_url
+  for row in "${ENDPOINTS[@]}"; do
+    read -r _ mode _ _ _ client_url _ <<<"${row}"
+    if [[ "${mode}" == 'server' ]]; then echo "${client_url}"; fi
+  done | paste -sd ,
+}
+
+# Prints "DATABASE:NODE held" for each hold. etcd has them all, but only while it has a leader.
+collect_holds() {
+  local endpoints
+  list_hold_files | sed 's/$/ held/'
+  endpoints=$(get_client_urls)
+  ETCDCTL_ENDPOINTS="${endpoints}" etcdctl_within "${LIMIT}" get --prefix --keys-only plan-recovery/holds/ \
+    | sed -n 's,^plan-recovery/holds/\(.*\),\1 held,p'
+}
+
+# With an alarm, etcd keeps its leader but rejects writes. Prints the alarm, and the commands that clear NOSPACE.
+collect_alarm() {
+  local response endpoints script
+  local -a lines
+  response=$(etcd_http_request "${LIMIT}" "${CLIENT_URL}/health?serializable=true")
+  if [[ ! "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then return; fi
+  echo "alarm ${BASH_REMATCH[1]}"
+  endpoints=$(get_client_urls)
+  lines=("(cd ${DATA_DIR@Q} && export PATH=${PATH@Q} ETCDCTL_ENDPOINTS=${endpoints@Q}"
+    '  ETCDCTL_CACERT=certificates/ca.crt ETCDCTL_CERT=certificates/etcd-user.crt ETCDCTL_KEY=certificates/etcd-user.key'
+    "  ETCDCTL_USER=\$(jq -r '.etcd_username + \":\" + .etcd_password' generated.config.json)"
+    '  export ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY ETCDCTL_USER ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT=1h'
+    "  etcdctl compact --physical \"\$(etcdctl get -w json / | jq .header.revision)\""
+    '  etcdctl defrag; etcdctl alarm disarm)')
+  if [[ -n "${SUDO_USER:-}" ]]; then # only root can enter the data directory
+    printf -v script '%s\n' "${lines[@]}"
+    lines=("sudo bash -c ${script@Q}")
+  fi
+  printf 'command %s\n' "${lines[@]}"
+}
+
+# == triage/local.sh
+# The probes of triage.sh on the local host. They print "KEY VALUE" lines, which facts.jq reads.
+
+# Sets the variables that describe this host, and changes to its data directory.
+load_local_host() {
+  local row
+  row=$(get_local_endpoint)
+  read -r _ MODE SERVICE ADDRESS API_URL CLIENT_URL PEER_URL DATA_DIR <<<"${row}"
+  cd -P -- "${DATA_DIR}" 2>/dev/null || cd -- "${SCRATCH}"
+  load_credentials "${DATA_DIR}" || true # the certificates are enough
+}
+
+start_data_probes() {
+  start_probe recoveries collect_recoveries
+  if [[ "${MODE}" == 'client' ]]; then return; fi
+  start_probe data collect_data_files
+  start_probe holds collect_holds
+  start_probe closed list_closed_nodes
+  start_probe alarm collect_alarm
+  if [[ -d certificates ]]; then start_check certificates 'the etcd certificates are valid' check_certificates; fi
+  start_backup_checks
+}
+
+collect_service_state() {
+  local field="$1"
+  local state
+  state=$(get_service_state)
+  echo "state ${state}"
+  printf 'evidence {"controlPlane": {"%s": "%s"}}\n' "${field}" "${state/stopped/gone}"
+}
+
+collect_tools() {
+  local name
+  local -a etcd_tools=('etcdctl')
+  if [[ "${MODE}" == 'server' ]]; then etcd_tools+=('etcd' 'etcdutl'); fi
+  for name in "$@" "${etcd_tools[@]}"; do
+    if ! type -P "${name}" >/dev/null; then
+      echo "${name} missing"
+    elif is_one_of "${name}" "${etcd_tools[@]}" && ! (require_etcd_tools "${name}") 3>/dev/null; then
+      echo "${name} unusable"
+    else
+      echo "${name} ok"
+    fi
+  done
+}
+
+check_certificates() {
+  local fingerprint name expiry
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+  echo "fingerprint \"${fingerprint}\""
+  for name in ca etcd-user etcd-server; do
+    if expiry=$(get_earliest_expiry "certificates/${name}.crt"); then echo "${name} ${expiry}"; fi
+  done
+  require_valid_certificates certificates
+  require_certified_address certificates
+}
+
+# Reads only file metadata, because a running etcd holds the database.
+collect_data_files() {
+  local database='etcd/member/snap/db' lock_status=0
+  local -a logs=(etcd/member/wal/*.wal) raft_snapshots=(etcd/member/snap/*.snap)
+  if [[ ! -f "${database}" ]]; then
+    printf '%s\n' 'database absent' 'inUse false'
+    return
+  fi
+  echo 'database file'
+  flock --shared --nonblock --conflict-exit-code 75 "${database}" true || lock_status="$?"
+  if ((lock_status == 0)); then echo 'inUse false'; elif ((lock_status == 75)); then echo 'inUse true'; fi
+  date -u -r "${database}" '+lastWrite %FT%TZ'
+  stat -L -c 'databaseBytes %s' "${database}"
+  if [[ "${logs[-1]}" =~ -([0-9a-f]{16})\.wal$ ]]; then # named after the index that follows the previous file
+    echo "logFiles ${#logs[@]}"
+    echo "raftIndexAtLeast $((16#${BASH_REMATCH[1]} > 0 ? 16#${BASH_REMATCH[1]} - 1 : 0))"
+  fi
+  if [[ "${raft_snapshots[-1]}" =~ ([0-9a-f]{16})-([0-9a-f]{16})\.snap$ ]]; then
+    echo "snapTerm $((16#${BASH_REMATCH[1]}))"
+    echo "snapIndex $((16#${BASH_REMATCH[2]}))"
+  fi
+  du -sb etcd/member/ | awk '{ print "bytes", $1 }'
+}
+
+# The evidence format has names of its own for some states.
+collect_recoveries() {
+  local directory state
+  for directory in plan-recovery/*-[0-9]*; do
+    state=$(get_recovery_state "${directory}")
+    case "${state}" in
+      none | quorum-intact) continue ;;
+      rejoined) state='returned' ;;
+      finished | superseded) state='closed' ;;
+      rolling-back | rolled-back) state='undone' ;;
+      *) ;;
+    esac
+    echo "${directory##*/} ${state}"
+  done
+}
+
+create_copy_dir() {
+  local parent="$1"
+  local resolved
+  resolved=$(realpath -m -- "${parent}")
+  if [[ "${parent}" != /* || "${resolved}/" == "${PWD}/"* ]] \
+    || ! COPY_DIR=$(mktemp -d "${resolved}/plan-triage.XXXXXXXX" 2>/dev/null); then
+    die 64 "cannot copy the data to ${parent}" "give --deep the absolute path of a writable directory outside ${DATA_DIR}"
+  fi
+}
+
+# A stopped member's log may be ahead of its database, so only etcd can tell its revision. It runs on a copy.
+check_stopped_member() {
+  local client_url='http://127.0.0.1:32379' peer_url='http://127.0.0.1:32380'
+  local etcd_pid last_line
+  if [[ ! -f etcd/member/snap/db ]] || ! flock --shared --nonblock etcd/member/snap/db true; then
+    die 75 '--deep was skipped: the etcd data is in use or missing' 'use it only on a stopped member'
+  fi
+  if is_listening "${client_url}"; then die 75 "${client_url} is in use" 'wait for the other script to finish'; fi
+  require_etcd_tools 'etcd'
+  require_space_for_copy
+  cp -aL --sparse=always -- etcd "${COPY_DIR}/etcd"
+  etcd --name "${HOST}" --data-dir "${COPY_DIR}/etcd" --force-new-cluster --listen-client-urls "${client_url}" \
+    --advertise-client-urls "${client_url}" --listen-peer-urls "${peer_url}" >"${COPY_DIR}/log" 2>&1 &
+  etcd_pid="$!"
+  until http_request 5 "${client_url}/metrics" | filter_metrics | grep -E '^(revision|keys|memberId) '; do
+    if [[ ! -d "/proc/${etcd_pid}" ]]; then
+      last_line=$(grep -m 1 -E '"level":"(panic|fatal)"|^panic' "${COPY_DIR}/log") || last_line='no error was logged'
+      die 78 "etcd does not start on a copy of the data: ${last_line:0:300}" \
+        'recover on another server, or run bash recover.sh here: it lists the backups if the data is unusable'
+    fi
+    sleep 0.5
+  done
+  http_request 5 --include "${peer_url}/members" || true
+  kill -KILL "${etcd_pid}"
+}
+
+require_space_for_copy() {
+  local size free memory
+  size=$(du -skL etcd | cut -f 1)
+  free=$(df -k --output=avail -- "${COPY_DIR}" | tail -n 1)
+  memory=$(awk '$1 == "MemAvailable:" { print $2 }' /proc/meminfo)
+  if [[ "${COPY_DIR}" == /dev/shm/* ]] && ((memory < free)); then free="${memory}"; fi
+  if ((free < size * 2 + 65536)); then
+    die 75 "${COPY_DIR%/*} has $((free)) KiB free, too little to open a copy of ${size} KiB" \
+      'name a directory on a larger disk: bash triage.sh --deep DIR'
+  fi
+}
+
+# == triage/network.sh
+# The network probes of triage.sh. Each is named after its row in ENDPOINTS.
+
+start_network_probes() {
+  local row mode api_url client_url peer_url
+  for row in "${!ENDPOINTS[@]}"; do
+    read -r _ mode _ _ api_url client_url peer_url _ <<<"${ENDPOINTS[row]}"
+    if [[ "${mode}" == 'server' ]]; then
+      start_probe "client.${row}" collect_health "${client_url}"
+      start_probe "metrics.${row}" collect_metrics "${client_url}"
+      start_probe "peer.${row}" collect_membership "${peer_url}" "${SCRATCH}/probes/metrics.${row}"
+    elif ((row >= 100)); then
+      continue # clients do not affect the verdict, and too many probes would starve the others
+    fi
+    start_probe "api.${row}" collect_api_status "${api_url}"
+  done
+}
+
+# Ends the probe unless the port is open. Unlike is_listening, it tells a refusal, which proves that the machine is up,
+# from silence. Bash reports the errno only as text.
+require_open_port() {
+  local endpoint="${1#*://}"
+  local error
+  endpoint="${endpoint//[][]/}"
+  echo 'port unreachable' # stands if the attempt times out
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  if error=$(timeout "${LIMIT}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1); then
+    echo 'port open'
+    return
+  fi
+  if [[ "${error}" == *'Connection refused'* ]]; then echo 'port closed'; fi
+  exit 0
+}
+
+collect_api_status() {
+  local url="$1"
+  require_open_port "${url}"
+  api_request "${LIMIT}" -o /dev/null -w 'http %{http_code}\n' "${url}/v1/hosts"
+}
+
+collect_health() {
+  local url="$1"
+  require_open_port "${url}"
+  etcd_http_request "${LIMIT}" -S --include "${url}/health?exclude=NOSPACE&exclude=CORRUPT"
+  printf '\nreceived %(%s)T\n' -1
+  # The header of this response has the raft term. It needs neither a leader nor a login.
+  etcd_http_request "${LIMIT}" --data-binary '{"linearizable": false}' "${url}/v3/cluster/member/list"
+}
+
+collect_metrics() {
+  local url="$1"
+  etcd_http_request "${LIMIT}" "${url}/metrics" | filter_metrics
+}
+
+filter_metrics() {
+  sed -n -e 's/^etcd_server_has_leader /hasLeader /p' \
+    -e 's/^etcd_debugging_mvcc_current_revision /revision /p' \
+    -e 's/^etcd_debugging_mvcc_keys_total /keys /p' \
+    -e 's/^etcd_server_proposals_applied_total /raftIndex /p' \
+    -e 's/^etcd_server_proposals_committed_total /committed /p' \
+    -e 's/^etcd_mvcc_db_total_size_in_bytes /databaseBytes /p' \
+    -e 's/^etcd_server_id{server_id=\("[0-9a-f]*"\)}.*/memberId \1/p'
+}
+
+collect_membership() {
+  local url="$1" metrics_file="$2"
+  require_open_port "${url}"
+  etcd_http_request "${LIMIT}" --http1.1 --include "${url}/members"
+  # Asking for the revision here makes the member hash all of its keys, so give the metrics a head start.
+  sleep 0.5
+  if [[ ! -s "${metrics_file}" ]]; then
+    echo
+    etcd_http_request "${LIMIT}" --http1.1 -X GET --data-binary '{}' "${url}/members/hashkv"
+  fi
+}
+
+# == triage/orchestrator.sh
+# The orchestrator checks of triage.sh. A bundle carries only those of its own orchestrator.
+
+# Phase 1 can revive only a Swarm that this machine still manages, unlocked and with a valid certificate.
+check_swarm() {
+  local state docker_root complaint
+  local start_over='if no other manager is left, run docker swarm leave --force; phase 1 then creates a new Swarm'
+  if ! DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>"${SCRATCH}/docker-error"); then DOCKER_INFO='{}'; fi
+  state=$(get_swarm_state)
+  echo "evidence {\"swarm\": {\"state\": \"${state}\"}}"
+  complaint=$(get_docker_info '.ServerErrors[0] // .Swarm.Error')
+  if [[ "${state}" == 'down' ]]; then
+    die 75 "Docker does not respond: ${complaint:-$(<"${SCRATCH}/docker-error")}" 'systemctl status docker'
+  fi
+
+  # If etcd has quorum, findings.jq gives its own advice, which needs the address.
+  get_docker_info '"address \(.Swarm.NodeAddr | strings)"'
+  docker_root=$(get_docker_info .DockerRootDir)
+  if has_expired "${docker_root}/swarm/certificates/swarm-node.crt"; then
+    die 78 "this node's Swarm certificate has expired, so the Swarm cannot be revived here" "check the clock; ${start_over}"
+  elif [[ "${state}" != 'locked' ]] && grep -qs ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    echo 'evidence {"swarm": {"autolocked": true}}'
+    die 78 'the Swarm is autolocked, so it cannot be revived' \
+      "while it has a leader, run docker swarm update --autolock=false; ${start_over}"
+  fi
+  if [[ "${state}" == 'worker' ]] && ! has_reachable_manager; then
+    echo 'orphaned true'
+    die 78 'this Swarm worker cannot reach any manager' "start a manager; ${start_over}"
+  fi
+  case "${state}:${MODE}" in
+    manager:* | worker:client) ;;
+    leaderless:* | recovering:*)
+      echo 'revivable true'
+      die 78 'this Swarm manager cannot reach a leader' 'start the other managers; if most are lost, phase 1 revives the Swarm'
+      ;;
+    worker:*) die 78 'this server is a Swarm worker, so it cannot be the recovery host' \
+      "promote it with docker node promote; ${start_over}" ;;
+    inactive:*) die 78 'this machine is not in a Swarm' \
+      'recover on a surviving manager if there is one; here, phase 1 needs the stack file or a backup archive to create a new Swarm' ;;
+    locked:*) die 78 'the Swarm is locked' 'docker swarm unlock' ;;
+    pending:*) die 75 'this machine is still connecting to its Swarm' 'run triage.sh again in a minute' ;;
+    *) die 78 "the Swarm is in state ${state}: ${complaint}" "systemctl restart docker; ${start_over}" ;;
+  esac
+}
+
+get_swarm_state() {
+  local node
+  node=$(get_docker_info '.Swarm | "\(.LocalNodeState // ""):\(.ControlAvailable)"')
+  case "${node}" in
+    :*) echo down ;;
+    active:true) if docker_once node ls --quiet >/dev/null 2>&1; then echo manager; else echo leaderless; fi ;;
+    active:*) echo worker ;;
+    pending:true) echo recovering ;;
+    *) echo "${node%:*}" ;;
+  esac
+}
+
+# Also succeeds if Docker names no manager, because that proves nothing.
+has_reachable_manager() {
+  local listing listening
+  local -a managers
+  listing=$(get_docker_info '[.Swarm.RemoteManagers[]?.Addr] | join(" ")')
+  read -ra managers <<<"${listing}"
+  listening=$(get_listening "${LIMIT}" "${managers[@]}")
+  [[ -z "${listing}" || -n "${listening}" ]]
+}
+
+has_expired() {
+  local certificate="$1"
+  local expiry now
+  printf -v now '%(%s)T' -1
+  expiry=$(get_earliest_expiry "${certificate}") && ((expiry < now))
+}
+
+collect_replicas() { with_timeout "${LIMIT}" docker service ls --format '{{.Name}} {{.Replicas}}'; }
+
+# == triage/probes.sh
+# Runs the probes of triage.sh in parallel. Each network request has a short limit of its own, so the overall
+# limit can be generous: it only ends local checks that hang.
+
+# Runs a command in the background. Its output goes to probes/NAME, and its exit status to NAME.status. A probe that
+# times out has no status, but what it printed until then still counts.
+start_probe() {
+  local result="${SCRATCH}/probes/$1"
+  (
+    trap 'echo "$?" >"${result}.status"' EXIT
+    "${@:2}"
+  ) >"${result}" 2>&1 3>&1 </dev/null &
+  AWAITED_PROBES+=("$!")
+}
+
+# Lets the latest probe run for LIMIT seconds, and beyond that only while others are still running.
+make_probe_optional() { unset 'AWAITED_PROBES[-1]'; }
+
+# Starts a probe that becomes a finding: the claim if it succeeds, otherwise the error that it exits with.
+start_check() {
+  local name="$1" claim="$2"
+  printf '%s\n' "${claim}" >"${SCRATCH}/probes/${name}.claim"
+  start_probe "${name}" "${@:3}"
+}
+
+wait_for_probes() {
+  local seconds="$1"
+  local started="${SECONDS}" running
+  while running=$(jobs -rp) && [[ -n "${running}" ]] && ((SECONDS - started <= seconds)); do
+    if ((SECONDS - started > LIMIT)) && ! has_awaited_probe "${running}"; then break; fi
+    sleep 0.1
+  done
+  disown -a # or bash would report each killed job
+  kill_descendants "$$"
+}
+
+has_awaited_probe() {
+  local running="$1"
+  local pid
+  for pid in "${AWAITED_PROBES[@]}"; do
+    if is_listed "${pid}" "${running}"; then return 0; fi
+  done
+  return 1
+}
+
+# Each parent is stopped first, so that it cannot report its child's death as a result.
+kill_descendants() {
+  local parent="$1"
+  local child children=''
+  read -r children <"/proc/${parent}/task/${parent}/children" || true
+  for child in ${children}; do
+    kill -STOP "${child}" || continue
+    kill_descendants "${child}"
+    kill -KILL "${child}" || true
+  done
+} 2>/dev/null
+
+remove_probe_files() {
+  disown -a
+  kill_descendants "$$"
+  rm -rf -- "${SCRATCH:?}" ${COPY_DIR:+"${COPY_DIR}"}
+}
+
+# == watch/host.sh
+# The checks of watch.sh on the local host: certificates, backups and service configuration.
+
+# Prints the row of ENDPOINTS for this host's first address.
+get_local_endpoint() {
+  local row
+  for row in "${ENDPOINTS[@]}"; do
+    if [[ "${row%% *}" == "${HOST}" ]]; then
+      printf '%s\n' "${row}"
+      return
+    fi
+  done
+}
+
+# Prints the earliest expiry of the given certificates, in epoch seconds. Fails if any is unreadable.
+get_earliest_expiry() {
+  local file not_after month day clock year timestamp expiry earliest=''
+  local -A months=([Jan]=1 [Feb]=2 [Mar]=3 [Apr]=4 [May]=5 [Jun]=6 [Jul]=7 [Aug]=8 [Sep]=9 [Oct]=10 [Nov]=11 [Dec]=12)
+  for file in "$@"; do
+    not_after=$(openssl x509 -noout -enddate -in "${file}" 2>/dev/null) || return
+    # Converted to ISO 8601, because the date of uutils does not read openssl's format.
+    read -r month day clock year _ <<<"${not_after#notAfter=}"
+    printf -v timestamp '%s-%02d-%02dT%sZ' "${year}" "${months["${month}"]}" "${day#0}" "${clock}"
+    expiry=$(date -u -d "${timestamp}" +%s) || return
+    if [[ -z "${earliest}" ]] || ((expiry < earliest)); then
+      earliest="${expiry}"
+    fi
+  done
+  echo "${earliest}"
+}
+
+# Prints DATABASE:NODE for each promotion hold that a recovery on this host has not released.
+list_hold_files() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" && "${file}" != *.new ]]; then printf '%s\n' "${file##*/}"; fi
+  done
+}
+
+# Prints DATABASE:NODE for each copied node that the scripts on this host have not opened to clients yet.
+list_closed_nodes() {
+  local file node
+  for file in plan-recovery/closed/*; do
+    if [[ ! -r "${file}" ]]; then continue; fi
+    while read -r node; do echo "${file##*/}:${node}"; done <"${file}"
+  done
+}
+
 set -euo pipefail
 shopt -s inherit_errexit
 umask 077
 exec 3>&2
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 COPY_DIR=''
 EVIDENCE_FILES=()
 AWAITED_PROBES=()

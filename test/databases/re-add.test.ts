@@ -266,7 +266,7 @@ test('a copy is waited for while it grows, and reported when it stalls', async (
   cluster.task = { status: 'running' };
   const path = '/v1/databases/db1/tasks/t';
   const entry = { timestamp: 'TIME', fields: { resource_type: 'database.subscription' } };
-  cluster.overrides.set(`GET ${path}/log?limit=1`, [200, { entries: [entry] }]);
+  cluster.overrides.set(`GET ${path}/log?limit=100`, [200, { entries: [entry] }]);
   cluster.onRequest = () => {
     const member = { xlog_location: Math.min(Number(read('clock')), 240) * 1e6 };
     cluster.etcd.set('/patroni/db1:n2/members/db1-n2-9ptayhma', JSON.stringify(member));
@@ -276,6 +276,14 @@ test('a copy is waited for while it grows, and reported when it stalls', async (
     75,
     '(180 s): running, database.subscription at TIME, n2 has written 180 MB',
     'n2 has written 240 MB, no progress for 600 s',
+  );
+
+  const finished = { ...entry, fields: { ...entry.fields, duration_ms: 1 } };
+  cluster.overrides.set(`GET ${path}/log?limit=100`, [200, { entries: [entry, finished] }]);
+  expectExit(
+    await call('re-add-host-2', `load_databases; wait_for_task copy ${path} db1`),
+    75,
+    'database.subscription at TIME, no progress for 600 s',
   );
 });
 

@@ -88,6 +88,11 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations: { summary: 'A recovery keeps {{ $value }} database nodes read-only. Run recover.sh on {{ $labels.host }}' }
+      - alert: ControlPlaneNodeClosed
+        expr: plan_closed_nodes{cluster="acme"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: '{{ $value }} new database nodes are closed to clients. Unless it is running, run recover.sh on {{ $labels.host }}' }
       - alert: ControlPlaneDatabaseHasOneCopy
         expr: >-
           plan_database_losses_to_last_copy{cluster="acme"} <= 1

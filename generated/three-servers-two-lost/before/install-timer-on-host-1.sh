@@ -18,38 +18,39 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   remove_watch_timer:  [rarely, if --remove is given]
-#     855   systemctl disable --now plan-acme-host-1-watch.timer
-#     857   rm /etc/systemd/system/plan-acme-host-1-watch.{service,timer}
+#       systemctl disable --now plan-acme-host-1-watch.timer  @remove_watch_timer:3
+#       rm /etc/systemd/system/plan-acme-host-1-watch.{service,timer}  @remove_watch_timer:5
 #   remove_timers:  [rarely, if --remove is given]
-#     794   systemctl disable --now plan-acme-host-1-{snapshot,rehearse}.timer
-#     796   rm {/etc/systemd/system/,/var/lib/systemd/timers/stamp-}plan-acme-host-1-{snapshot,rehearse}.timer
-#     799   rm /etc/systemd/system/plan-acme-host-1@.service {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1
-#     801   systemctl daemon-reload
+#       systemctl disable --now plan-acme-host-1-{snapshot,rehearse}.timer  @remove_timers:5
+#       rm {/etc/systemd/system/,/var/lib/systemd/timers/stamp-}plan-acme-host-1-{snapshot,rehearse}.timer  @remove_timers:7
+#       rm /etc/systemd/system/plan-acme-host-1@.service {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1  @remove_timers:10
+#       systemctl daemon-reload  @remove_timers:12
 #   install_timer_scripts:
-#     701   write {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1/...  (the scripts and tools, in the first that is writable)
-#     703   rm {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1/{tools,tools.new}
+#       write {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1/...  (the scripts and tools, in the first that is writable)  @install_timer_scripts:5
+#       rm {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1/{tools,tools.new}  @install_timer_scripts:7
 #   enable_timers:
-#     738   write /etc/systemd/system/plan-acme-host-1@.service
-#     763   write /etc/systemd/system/plan-acme-host-1-snapshot.timer
-#     763   write /etc/systemd/system/plan-acme-host-1-rehearse.timer
-#     754   systemctl daemon-reload
-#     756   systemctl enable --now plan-acme-host-1-{snapshot,rehearse}.timer
+#       write /etc/systemd/system/plan-acme-host-1@.service  @write_unit:5
+#       write /etc/systemd/system/plan-acme-host-1-snapshot.timer  @write_unit:5
+#       write /etc/systemd/system/plan-acme-host-1-rehearse.timer  @write_unit:5
+#       systemctl daemon-reload  @enable_timers:18
+#       systemctl enable --now plan-acme-host-1-{snapshot,rehearse}.timer  @enable_timers:20
 #   install_watch_timer:
-#     807   write {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1/{before/watch.sh,run-watch.sh}
-#     810   write /etc/systemd/system/plan-acme-host-1-watch.{service,timer}
-#     831   systemctl daemon-reload
-#     833   systemctl enable --now plan-acme-host-1-watch.timer  (every minute, it writes plan.prom for node_exporter)
+#       write {/usr/local/lib,/opt,/var/lib}/plan-acme-host-1/{before/watch.sh,run-watch.sh}  @install_watch_timer:3
+#       write /etc/systemd/system/plan-acme-host-1-watch.service  @write_unit:5
+#       write /etc/systemd/system/plan-acme-host-1-watch.timer  @write_unit:5
+#       systemctl daemon-reload  @install_watch_timer:26
+#       systemctl enable --now plan-acme-host-1-watch.timer  (every minute, it writes plan.prom for node_exporter)  @install_watch_timer:28
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -58,6 +59,7 @@ readonly HOST='host-1'
 declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
+declare API_URL='http://192.168.104.1:3000'
 declare NEXT='do the same on every other server; systemctl list-timers shows the schedule'
 readonly CLUSTER='acme'
 readonly RECOVERY_HOST='host-1'
@@ -68,7 +70,6 @@ declare -A CLIENT_URL_OF=(
   ['host-3']='https://192.168.104.3:2379'
 )
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -77,6 +78,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--remove']=''
 )
+readonly IRREVERSIBLE=''
 
 # ---- main: the preflight checks, then the steps.
 
@@ -113,6 +115,14 @@ apply() {
 
 # ---- functions
 
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
+
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -142,6 +152,8 @@ write_file() {
   sync -- "${path%/*}"
 }
 
+# == lists.sh
+
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -159,6 +171,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -190,12 +204,22 @@ has_address() {
   return 1
 }
 
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+}
+
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
+
+# == options.sh
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
@@ -240,6 +264,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -253,7 +279,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -271,6 +299,30 @@ die() {
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
 }
+
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -308,6 +360,8 @@ poll_until() {
     if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
   done
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -402,6 +456,30 @@ require_gnu_tar() {
   require_version 1.29 tar --version
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -426,7 +504,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -445,6 +523,13 @@ fill_in_variables() {
   done
   printf '%s\n' "${filled}"
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -520,9 +605,9 @@ has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -536,6 +621,53 @@ replace_former_addresses() {
   done
   sed -E "${program}"
 }
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+
+# == members.sh
 
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
@@ -554,6 +686,15 @@ probe_leader() {
     *) echo unknown ;;
   esac
 }
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == credentials.sh
 
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
@@ -586,16 +727,26 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -610,7 +761,16 @@ require_machine_id() {
   fi
 }
 
+# == swarm/service.sh
+
 require_service_manager() { require_commands 'docker'; }
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+
+# == share.sh
+# Backups may be on a network share, which the outage that took the servers can take too.
 
 # Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
 # path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
@@ -625,6 +785,15 @@ require_responding() {
   local path="$1" fix="$2"
   if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
 }
+
+# ==== 14. Backup ======================================================================================================
+# Before an incident: takes backups of the Control Plane's state, copies them off the host, and rehearses a recovery.
+#
+# Sets: ETCDCTL_ENDPOINTS
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == create.sh
+# Writing backups. An archive is built in snapshots/.partial, and gets its name once it is verified and on disk.
 
 # Points etcdctl at this host's member. Without a leader, nobody can log in to it.
 require_live_etcd() {
@@ -666,6 +835,9 @@ require_room_for_backup() {
 require_backup_disk() {
   require_responding "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
 }
+
+# == timers.sh
+# The systemd timers for backups and rehearsals. Their units and their directory share one name.
 
 # Prints the directory for the installed scripts. On an immutable operating system, all of /usr is read-only.
 get_install_directory() {
@@ -733,10 +905,17 @@ exit "${status}"
 END
 }
 
+# Writes standard input to a unit file. The "install" of uutils cannot replace a file with the contents of a pipe.
+write_unit() {
+  local unit="$1"
+  cat >"${SCRATCH}/unit"
+  # Change: write /etc/systemd/system/${unit}
+  run install -m 644 -- "${SCRATCH}/unit" "/etc/systemd/system/${unit}"
+}
+
 enable_timers() {
   local name="$1" directory="$2" backup_calendar="$3" rehearsal_calendar="$4"
-  # Change: write /etc/systemd/system/${name}@.service
-  run install -m 644 /dev/stdin "/etc/systemd/system/${name}@.service" <<END
+  write_unit "${name}@.service" <<END
 [Unit]
 Description=Control Plane backup job on ${HOST}: %i
 Wants=network-online.target
@@ -760,8 +939,7 @@ END
 # The random delay keeps the servers from all doing this at once.
 write_timer() {
   local name="$1" job="$2" calendar="$3"
-  # Change: write /etc/systemd/system/${name}-${job}.timer
-  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-${job}.timer" <<END
+  write_unit "${name}-${job}.timer" <<END
 [Unit]
 Description=Control Plane backup timer on ${HOST}: ${job}
 
@@ -802,13 +980,15 @@ remove_timers() {
   run systemctl daemon-reload
 }
 
+# == watch-timer.sh
+# The systemd timer that runs watch.sh every minute. Its units are named after those of the backups.
+
 install_watch_timer() {
   local name="$1" directory="$2"
   # Change: write {/usr/local/lib,/opt,/var/lib}/${name}/{before/watch.sh,run-watch.sh}
   run write_file "${directory}/before/watch.sh" <"${SELF%/*}/watch.sh"
   write_watch_runner "${directory}/run-watch.sh"
-  # Change: write /etc/systemd/system/${name}-watch.{service,timer}
-  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-watch.service" <<END
+  write_unit "${name}-watch.service" <<END
 [Unit]
 Description=Control Plane quorum and backup checks on ${HOST}
 
@@ -817,7 +997,7 @@ Type=oneshot
 ExecStart=/bin/bash ${directory}/run-watch.sh
 TimeoutStartSec=2min
 END
-  run install -m 644 /dev/stdin "/etc/systemd/system/${name}-watch.timer" <<END
+  write_unit "${name}-watch.timer" <<END
 [Unit]
 Description=Control Plane monitoring timer on ${HOST}
 
@@ -843,7 +1023,8 @@ watch="${0%/*}/before/watch.sh"
 for directory in /var/lib/prometheus/node-exporter /var/lib/node_exporter{/textfile_collector,}; do
   if [[ ! -d "${directory}" ]]; then continue; fi
   metrics=$(bash "${watch}" --metrics) || { echo "${metrics}" && exit 1; }
-  install -m 644 /dev/stdin "${directory}/plan.new" <<<"${metrics}" && mv -fT "${directory}"/plan.{new,prom}
+  echo "${metrics}" >"${directory}/plan.new" && chmod 644 "${directory}/plan.new" || exit
+  mv -fT "${directory}"/plan.{new,prom}
   exit
 done
 exec bash "${watch}"
@@ -968,6 +1149,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -991,7 +1173,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

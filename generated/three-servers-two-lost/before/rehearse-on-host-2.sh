@@ -18,21 +18,21 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   create_backup:
-#    2039   etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)
+#       etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)  @create_backup:14
 #   restore_rehearsed_backup:
-#    2442   etcdutl snapshot restore $RUN_DIR/snapshot.db --data-dir $RUN_DIR/copy ...
-#    2447   etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on loopback only)
+#       etcdutl snapshot restore $RUN_DIR/snapshot.db --data-dir $RUN_DIR/copy ...  @restore_rehearsed_backup:8
+#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on loopback only)  @restore_rehearsed_backup:13
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -58,6 +58,7 @@ readonly DEADLINE_ETCD='60'
 readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 declare -A CLIENT_URL_OF=(
   ['host-1']='https://192.168.104.1:2379'
@@ -65,7 +66,6 @@ declare -A CLIENT_URL_OF=(
   ['host-3']='https://192.168.104.3:2379'
 )
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -73,6 +73,7 @@ readonly -A OPTION_SYNTAX=(
   ['--incident']='N'
   ['--verbose']=''
 )
+readonly IRREVERSIBLE=''
 
 # ---- main: the preflight checks, then the steps.
 
@@ -100,6 +101,14 @@ apply() {
 }
 
 # ---- functions
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
 
 get_existing_parent() {
   local path="$1"
@@ -164,6 +173,20 @@ write_file() {
   sync -- "${path%/*}"
 }
 
+# Like write_file, for a file that exists. Its owner and mode stay, and its old contents are kept as PATH.old.
+rewrite_file() {
+  local path="$1"
+  cat >"${SCRATCH}/rewritten"
+  run cp -a --backup=numbered -- "${path}" "${path}.old"
+  run cp -a -- "${path}" "${path}.new"
+  run cp -- "${SCRATCH}/rewritten" "${path}.new"
+  run sync -- "${path}.old" "${path}.new"
+  run mv -T -- "${path}.new" "${path}"
+  run sync -f -- "${path}"
+}
+
+# == lists.sh
+
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -181,6 +204,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -237,6 +262,8 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+# == options.sh
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -280,6 +307,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -293,7 +322,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -316,6 +347,30 @@ die() {
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
 }
+
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -376,6 +431,8 @@ get_age() {
     echo unknown
   fi
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -470,6 +527,30 @@ require_gnu_tar() {
   require_version 1.29 tar --version
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -494,7 +575,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -514,6 +595,9 @@ fill_in_variables() {
   printf '%s\n' "${filled}"
 }
 
+# == former-addresses.sh
+# Finds what still uses the address that a host had before it moved.
+
 # Succeeds if a certificate is valid for a host name or an IP address.
 covers_address() {
   local certificate="$1" address="$2"
@@ -523,6 +607,13 @@ covers_address() {
   verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
   [[ "${verdict}" == *'does match'* ]]
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -606,9 +697,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -623,11 +714,62 @@ replace_former_addresses() {
   sed -E "${program}"
 }
 
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS
+
+# == api.sh
+
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
   local seconds="$1"
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
+
+# == etcd-client.sh
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
@@ -658,13 +800,15 @@ get_key_root() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
+# == etcd-server.sh
+
 # Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
 # loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
 start_temporary_etcd() {
-  local directory="$1" listen_url="$2" client_url="$3"
+  local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
   local -a arguments=(
-    --data-dir "${directory}" --name "${HOST}" "${@:4}"
+    --data-dir "${directory}" --name "${HOST}" "${@:5}"
     --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
     --listen-peer-urls 'https://127.0.0.1:32380'
     --trusted-ca-file "${certificates}/ca.crt"
@@ -676,11 +820,11 @@ start_temporary_etcd() {
   )
   megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
   debug "run: etcd ${arguments[*]}"
-  etcd "${arguments[@]}" >"${RUN_DIR}/etcd.log" 2>&1 &
+  etcd "${arguments[@]}" >"${log_file}" 2>&1 &
   ETCD_PID="$!"
   EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
   export ETCDCTL_ENDPOINTS="${client_url}"
-  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${RUN_DIR}/etcd.log" \
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
     'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
@@ -713,8 +857,9 @@ is_login_denied() {
 
 # Prints the first fatal error in the log of the temporary etcd, if there is one.
 get_etcd_failure() {
+  local log_file="$1"
   jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
-    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${RUN_DIR}/etcd.log"
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
 # etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.
@@ -749,6 +894,8 @@ restore_snapshot() {
     --initial-cluster-token "${cluster_token}" "${options[@]}"
 }
 
+# == members.sh
+
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
   local seconds="$1"
@@ -775,6 +922,16 @@ get_known_voters() {
         | select(length > 0) | join(",")' 2>/dev/null
 }
 
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == configured-files.sh
+# Finds the files that the Control Plane's settings name.
+
 # Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
 filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
 
@@ -783,6 +940,8 @@ list_configured_files() {
   local config="$1"
   jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
 }
+
+# == credentials.sh
 
 # Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
 require_credentials() {
@@ -840,16 +999,26 @@ get_ca_fingerprint() {
   openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -863,6 +1032,8 @@ require_machine_id() {
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
+
+# == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -916,6 +1087,9 @@ get_latest_container() {
   die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
 }
 
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
 # Reads paths inside a container, and prints where its mounts put them on this host.
 map_container_paths() {
   local mounts="$1"
@@ -955,6 +1129,10 @@ get_image_tag() {
   local name="${1%@*}"
   if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
 }
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {
@@ -996,6 +1174,8 @@ probe_service_existence() {
     echo "${if_absent}"
   fi
 }
+
+# == swarm/service.sh
 
 require_service_manager() { require_commands 'docker'; }
 
@@ -1053,6 +1233,12 @@ has_data_dir_among() {
   return 1
 }
 
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+
+# == quorum.sh
+
 # A server that this bundle does not know cannot be probed, fenced or kept stopped.
 require_known_server() {
   local name="$1"
@@ -1062,13 +1248,24 @@ require_known_server() {
   fi
 }
 
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# Sets: ARCHIVE_DIR, NEW_MACHINE
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
 list_archives() {
-  local file
-  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
     fi
   done | sort -rn | cut -f 2-
 }
@@ -1285,10 +1482,9 @@ extract_snapshot() {
   fi
 }
 
-fail_rehearsal() {
-  local problem="$1"
-  die 78 "${BACKUP_FILE} ${problem}" "run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
-}
+# == encoding.sh
+# An archive may be encrypted, compressed, or both in either order. The content decides, because files get renamed in
+# transit.
 
 # Prints archive, snapshot, or the program that decodes the file.
 get_backup_format() {
@@ -1392,6 +1588,18 @@ stream_snapshot() {
   fi
 }
 
+# == files.sh
+# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
+# host's archive.
+
+# Takes the files that this machine lacks from the archive that is open in a directory.
+use_archive_files() { ARCHIVE_DIR="$1"; }
+
+has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
+
+# From here on, only the archive's files count.
+assume_new_machine() { NEW_MACHINE='yes'; }
+
 is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
 
 # Prints where a file can be read before anything is installed, or fails.
@@ -1410,7 +1618,10 @@ locate_file() {
 require_file() {
   local path="$1" user="$2"
   if locate_file "${path}" >/dev/null; then return; fi
-  if is_new_machine_view; then fail_rehearsal "does not contain ${path}, which ${user} needs"; fi
+  if is_new_machine_view; then
+    die 78 "the backup does not contain ${path}, which ${user} needs" \
+      'put the file on this machine or into before.files, take a backup, then run this script again'
+  fi
   die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
 }
 
@@ -1427,7 +1638,7 @@ require_valid_api_certificates() {
   local paths path file
   paths=$(
     printf '%s\n' "${API_TLS[@]}"
-    if [[ -n "${ARCHIVE_DIR:-}" ]]; then get_recorded '.tlsFiles[]'; fi
+    if has_archive_files; then get_recorded '.tlsFiles[]'; fi
     list_tls_files 2>/dev/null || true # a new machine has no service to ask
   )
   while IFS= read -r path; do
@@ -1468,6 +1679,9 @@ require_relocated_api_certificate() {
   fi
 }
 
+# == off-host.sh
+# Whether a place is off this host. A mistyped target, or a share that is not mounted, is a directory on its own disk.
+
 # Prints the server of the network file system that holds a path, or fails if the path is on a local disk.
 get_file_server() {
   local path="$1"
@@ -1491,6 +1705,9 @@ get_address_in() {
   if [[ "${location}" =~ ^\[(.*)\] ]]; then echo "${BASH_REMATCH[1]}"; else echo "${location%%:*}"; fi
 }
 
+# == share.sh
+# Backups may be on a network share, which the outage that took the servers can take too.
+
 # Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
 # path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
 is_responding() {
@@ -1504,6 +1721,9 @@ require_responding() {
   local path="$1" fix="$2"
   if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
 }
+
+# == version.sh
+# The Control Plane's version. A newer release migrates the data in etcd for good, and an older one cannot read it.
 
 # Prints the version of the Control Plane at an API URL, or "unknown".
 get_api_version() {
@@ -1546,6 +1766,14 @@ require_version_of_backup() {
   if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
 }
 
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# State in plan-recovery/, on disk or in etcd: stack.yaml
+
+# == revival.sh
+
 require_swarm_manager() {
   local fields node_state is_manager error
   local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
@@ -1582,6 +1810,99 @@ require_no_autolock() {
       'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
   fi
 }
+
+# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
+# address from which it reaches a server.
+get_advertise_address() {
+  local address ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    for ip_address in $(get_ip_addresses "${address}" || true); do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        get_source_address "${ip_address}"
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+# Prints the address from which this machine reaches another.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == settings.sh
+# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+
+# Prints the settings that Docker knows now, as JSON.
+get_swarm_settings() {
+  local docker_root state
+  docker_root=$(get_docker_info .DockerRootDir)
+  state=$(jq -c objects "${docker_root}/swarm/docker-state.json" 2>/dev/null) || state=''
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# Prints one of the addresses in the settings, unless it belongs to a lost machine or a former network.
+get_kept_address() {
+  local name="$1"
+  local address
+  address=$(get_swarm_setting ".${name}")
+  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
+    echo "${address}"
+  fi
+}
+
+# Prints the options of "docker swarm init" for a new Swarm, one word per line.
+list_new_swarm_options() {
+  local address listen_address data_path_address port listen_port
+  address=$(get_kept_address advertiseAddress)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  listen_address=$(get_kept_address listenAddress)
+  if [[ -z "${listen_address}" ]]; then listen_address=$(get_address_behind_nat "${address}"); fi
+  data_path_address=$(get_kept_address dataPathAddress)
+  port=$(get_swarm_setting '.managerPort // 2377')
+  listen_port=$(get_swarm_setting ".listenPort // ${port}")
+
+  if ((port != listen_port)); then address=$(join_host_port "${address}" "${port}"); fi
+  printf '%s\n' --advertise-addr "${address}"
+  if [[ -n "${listen_address}" ]] || ((listen_port != 2377)); then
+    echo --listen-addr
+    join_host_port "${listen_address:-0.0.0.0}" "${listen_port}"
+  fi
+  if [[ -n "${data_path_address}" ]]; then printf '%s\n' --data-path-addr "${data_path_address}"; fi
+  jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
+}
+
+# Prints the address of the interface if an address is translated to it. Docker refuses to choose among several.
+get_address_behind_nat() {
+  local address="$1"
+  if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi
+}
+
+join_host_port() {
+  local address="$1" port="$2"
+  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
+}
+
+report_new_swarm_settings() {
+  local options lost
+  options=$(list_new_swarm_options)
+  info "A new Swarm would get: ${options//$'\n'/ }"
+  lost=$(get_swarm_setting '.notKept | values | join(", ")')
+  if [[ -n "${lost}" ]]; then warn "a new Swarm does not keep these settings, so set them again afterwards: ${lost}"; fi
+}
+
+# == stack-checks.sh
+# Whether a new Swarm could run this host's Control Plane from a stack file. Phase 1 and the rehearsal both ask this.
 
 require_deployable_stack() {
   local file="$1"
@@ -1648,7 +1969,7 @@ require_mount_sources() {
   while IFS= read -r path; do
     if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
       continue
-    elif [[ -n "${ARCHIVE_DIR:-}" ]] && grep -qxF -- "${path}" <<<"${directories}"; then
+    elif has_archive_files && grep -qxF -- "${path}" <<<"${directories}"; then
       continue
     elif [[ -e "${path}" ]]; then
       warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
@@ -1667,9 +1988,9 @@ require_planned_environment() {
   fi
   require_planned_ports 'the stack file' "${environment}" ''
 
-  # A hold sets the etcd mode. Values are not shown, because they may be passwords.
+  # Gating a service sets the etcd mode. Values are not shown, because they may be passwords.
   running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
-  if [[ -z "${ARCHIVE_DIR:-}" || -z "${running}" ]]; then return; fi
+  if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
   if changed=$(grep -vxFf <(printf '%s\n' "${environment}") <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
     warn "the stack file does not set ${changed} as in the Control Plane that was running"
   fi
@@ -1684,6 +2005,9 @@ require_stack_image() {
   if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
     tag=$(get_image_tag "${image}")
     require_version_of_backup 'the stack file' "${tag}"
+    if [[ -n "${running}" && "${running%@*}" != "${image%@*}" && "${running%@*}" != "${image}:latest" ]]; then
+      warn "the stack file has the image ${image}, but the Control Plane was running ${running%@*}"
+    fi
   fi
 
   if { ! is_new_machine_view && has_image "${image}"; } || is_in_registry "${image}"; then
@@ -1706,6 +2030,10 @@ is_in_registry() {
   local image="$1"
   http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
 }
+
+# == stack-reader.sh
+# Reading stack files. Hosts have no YAML tool, and Docker 20.10 has no "stack config". The checks use what is found
+# here only as evidence against a file, so YAML that this does not understand never blocks a recovery.
 
 # Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
 # share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
@@ -1851,6 +2179,8 @@ list_stack_environment() {
     index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
 }
 
+# == stack.sh
+
 get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
 
 # Prints a stack file with the version line that Docker 20.10 needs.
@@ -1859,6 +2189,64 @@ add_stack_version() {
   cat -- "${file}"
   if ! grep -qE '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
 }
+
+# == swarm-init-options.jq
+
+# Reads a Swarm's settings, and prints the options of "docker swarm init" for those that hold on every node and differ
+# from Docker's defaults, one word per line.
+jq_swarm_init_options() {
+  jq '
+    def option($name; $default): values | select(. != $default) | $name, .;
+    def duration: values | "\(. / 1e6 | floor)ms";
+
+    (.dataPathPort | option("--data-path-port"; 4789)),
+    (select(.addressPools[0] and (.addressPools != ["10.0.0.0/8"] or (.subnetSize // 24) != 24))
+      | (.addressPools[] | "--default-addr-pool", .), "--default-addr-pool-mask-length", .subnetSize // 24),
+    (.taskHistoryLimit | option("--task-history-limit"; 5)),
+    (.heartbeat | duration | option("--dispatcher-heartbeat"; "5000ms")),
+    (.certificateExpiry | duration | option("--cert-expiry"; "7776000000ms")),
+    (.snapshotInterval | option("--snapshot-interval"; 10000)),
+    (.maxSnapshots | option("--max-snapshots"; 0))' "$@"
+}
+
+# == swarm-settings.jq
+
+# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
+# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+jq_swarm_settings() {
+  jq '
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# ==== 9. Restore ======================================================================================================
+# Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
+# this host's data is taken from a copy, so the original stays as it is.
+#
+# Sets: BACKUP_REVISION, BACKUP_VOTERS, CREDENTIALS_DIR
+
+# == source.sh
 
 # The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
 require_recoverable_host() {
@@ -1872,7 +2260,8 @@ require_recoverable_host() {
   require_valid_api_certificates
   require_renamable_data
   require_free_loopback_ports
-  require_service_as_planned
+  require_service_as_planned "${directory}"
+  # Rarely: a backup is restored
   if [[ -e "${SCRATCH}/backup/running.json" ]]; then
     version=$(get_installed_version)
     require_version_of_backup 'this machine' "${version}"
@@ -1895,7 +2284,8 @@ load_backup() {
     die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
-    CREDENTIALS_DIR="${directory}" ARCHIVE_DIR="${directory}"
+    CREDENTIALS_DIR="${directory}"
+    use_archive_files "${directory}"
   elif [[ ! -e generated.config.json ]]; then
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
       "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
@@ -1921,6 +2311,7 @@ require_local_data() {
 }
 
 # Exits because this host's data cannot be used, and lists the other sources.
+# Rarely: this host's data cannot be used
 die_with_backups() {
   local problem="$1"
   local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
@@ -1952,11 +2343,26 @@ get_intact_database_revision() {
   get_snapshot_facts "${database}" | jq -ne --arg ca "${fingerprint}" 'input | select(.ca == $ca).revision'
 } 2>/dev/null
 
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
 # Prints NODE, the number that pgBackRest gives the repository, whether this host has an instance of the node, and the
 # repository's endpoint or its path on the host.
 list_repositories() {
   local entry="$1"
-  jq -r --arg host "${HOST}" '.spec as $spec | $spec.nodes[] as $node
+  jq_list_repositories -r --arg host "${HOST}" <<<"${entry}"
+}
+
+# == list-repositories.jq
+
+# Reads a database, and prints a line for each repository of each node, as seen from $host. See list_repositories.
+jq_list_repositories() {
+  jq '
+    .spec as $spec | $spec.nodes[] as $node
     | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
     | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
     | (if .type | IN("posix", "cifs") | not then
@@ -1966,8 +2372,19 @@ list_repositories() {
          | max_by(.destination_path | length)
          | if . == null then $path else .host_path + $path[(.destination_path | length):] end
        end) as $place
-    | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' <<<"${entry}"
+    | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' "$@"
 }
+
+# ==== 14. Backup ======================================================================================================
+# Before an incident: takes backups of the Control Plane's state, copies them off the host, and rehearses a recovery.
+#
+# Sets: BACKUP_FILE, BACKUP_REVISION, CREDENTIALS_DIR, ETCDCTL_ENDPOINTS, EXIT_HOOKS, LIVE_KEYS, LIVE_REVISION,
+#   MISSING, REHEARSAL_RESULT, RESTORE_SECONDS, RUN_DIR, SOURCE, STAGING_DIR, SWARM_SETTINGS
+# State in $RUN_DIR: copy, etcd.log, snapshot.db
+# State in plan-recovery/, on disk or in etcd: backup, exposure, off-host-copy, rehearsal, rehearsing, snapshots
+
+# == create.sh
+# Writing backups. An archive is built in snapshots/.partial, and gets its name once it is verified and on disk.
 
 # Points etcdctl at this host's member. Without a leader, nobody can log in to it.
 require_live_etcd() {
@@ -2150,11 +2567,18 @@ record_backup() {
 
 require_complete_backup() {
   local missing="$1"
+  local backup_command
   if [[ -n "${missing}" ]]; then
+    backup_command=$(get_backup_command)
     die 1 "${BACKUP_FILE} is incomplete. Missing: ${missing}" \
-      "supply what is missing or correct the inventory, then run: bash before/snapshot-on-${HOST}.sh --apply"
+      "supply what is missing or correct the inventory, then run: ${backup_command}"
   fi
 }
+
+get_backup_command() { printf 'bash %q --apply\n' "${SELF%/*}/snapshot-on-${HOST}.sh"; }
+
+# == exposure.sh
+# What the loss of which hosts would cost. Hosts that are down already count as lost.
 
 # Prints the table, and records its figures for watch.sh.
 report_exposure() {
@@ -2162,7 +2586,7 @@ report_exposure() {
   rows=$(list_exposure)
   jq -r '"\(.kind) \(.name) \(.readOnly.count) \(.lastCopy.count) \(.offHost) \(.age // "unknown")"' <<<"${rows}" \
     | run write_file plan-recovery/exposure
-  format_exposure <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
+  jq_format_exposure -rs <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
 }
 
 # Prints a JSON object for each quorum and each database: kind, name, readOnly and lastCopy (each the smallest
@@ -2181,25 +2605,9 @@ list_exposure() {
   done
 }
 
-# Adds readOnly and lastCopy to a row, given JSON lists of the hosts that are down and of the voters.
-# A database is read-only once none of its nodes has a primary. A node of one instance keeps writing without etcd, and
-# one with replicas does not. So it takes either every instance, or the single instances and etcd's quorum.
 assess_losses() {
   local down="$1" voters="$2"
-  jq -c --argjson down "${down}" --argjson voters "${voters}" '
-    def loss($hosts; $more; $among): ([$more, 0] | max) as $more | {
-      count: (($hosts | length) + $more),
-      words: ([($hosts | select(length > 0) | join(", ")),
-        ($among | select($more > 0) | if $more < length then "any \($more) of " else "" end + join(", "))]
-        | if length == 0 then "already" else join(" and ") end)};
-    def quorum_loss($also): ($voters - $down - $also | sort) as $rest
-      | loss($also; ($rest | length) - ($voters | length / 2 | floor); $rest);
-    if .kind == "quorum" then .readOnly = quorum_loss([]) | .lastCopy = loss($voters - $down | sort; 0; [])
-    else
-      .lastCopy = loss(([.nodes[][]] | unique) - $down; 0; [])
-      | quorum_loss(([.nodes[] | select(length == 1)[]] | unique) - $down) as $without_etcd
-      | .readOnly = if $without_etcd.count < .lastCopy.count then $without_etcd else .lastCopy end
-    end'
+  jq_assess_losses -c --argjson down "${down}" --argjson voters "${voters}"
 }
 
 # Prints the row of a quorum. Its backup is the off-host copy of the archive.
@@ -2295,16 +2703,8 @@ get_backup_age() {
   if [[ -z "${finished}" ]]; then echo none; else echo "$((now - finished))"; fi
 }
 
-format_exposure() {
-  jq -rs '
-    def age: if . == "none" then "no backup yet" elif type != "number" then "age unknown"
-      elif . < 7200 then "\(. / 60 | floor) min old" elif . < 172800 then "\(. / 3600 | floor) h old"
-      else "\(. / 86400 | floor) days old" end;
-    [["", "READ-ONLY AFTER LOSING", "LAST COPY LOST WITH", "BACKUP OFF THOSE HOSTS"],
-     (.[] | [.name, .readOnly.words, .lastCopy.words, if .offHost == "no" then "NONE" else "\(.offHost), \(.age | age)" end])]
-    | (transpose | map(map(length) | max)) as $widths
-    | .[] | [to_entries[] | .value + " " * ($widths[.key] + 2 - (.value | length))] | add | sub(" +$"; "")'
-}
+# == pack.sh
+# Packing the staged snapshot and the files in a directory into the staged archive.
 
 pack_archive() {
   local directory="$1"
@@ -2364,6 +2764,9 @@ pack_in_place() {
   fi
 }
 
+# == rehearsal.sh
+# The rehearsal: restore the newest archive in a directory of its own, and compare it with the running cluster.
+
 # From here on, any failure is recorded. Otherwise watch.sh would keep reporting the last success.
 begin_rehearsal() {
   lock_backups
@@ -2381,6 +2784,13 @@ end_rehearsal() {
   now=$(date +%s)
   printf '%s\n' "time ${now}" "result ${REHEARSAL_RESULT}" "snapshot ${BACKUP_FILE}" "revision ${BACKUP_REVISION}" \
     "seconds ${RESTORE_SECONDS}" | run write_file plan-recovery/rehearsal
+}
+
+fail_rehearsal() {
+  local problem="$1"
+  local backup_command
+  backup_command=$(get_backup_command)
+  die 78 "${BACKUP_FILE} ${problem}" "run ${backup_command}, then run this script again"
 }
 
 remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapshot.db"; }
@@ -2419,7 +2829,8 @@ verify_rehearsed_backup() {
   run renice -n 10 -p "$$" || true
   run ionice -c 3 -p "$$" || true
   LIVE_REVISION=$(get_current_revision)
-  SOURCE='backup' CREDENTIALS_DIR='' NEW_MACHINE='yes'
+  SOURCE='backup' CREDENTIALS_DIR=''
+  assume_new_machine
   load_backup
   if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
   for voter in ${BACKUP_VOTERS}; do
@@ -2445,8 +2856,9 @@ restore_rehearsed_backup() {
     die 75 'a recovery script is running on this machine' 'wait for it, then run this script again'
   fi
   # Change: etcd --data-dir ${RUN_DIR}/copy ... --force-new-cluster ... (on loopback only)
-  if ! start_temporary_etcd "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster; then
-    failure=$(get_etcd_failure)
+  if ! start_temporary_etcd "${RUN_DIR}/etcd.log" "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" \
+    --force-new-cluster; then
+    failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
     die 78 "etcd does not start on the restored data: ${failure:-no error reported}" \
       "read ${DATA_DIR}/${RUN_DIR}/etcd.log, correct the cause, then run this script again"
   fi
@@ -2488,36 +2900,8 @@ finish_rehearsal() {
   if [[ -n "${needs}" ]]; then info "Besides the bundle and the archive, a new machine needs: ${needs}"; fi
 }
 
-# Converts the output of "docker service inspect" to a stack file. It fails for services that use secrets or configs,
-# which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
-render_stack_file() {
-  jq -r --arg stack "${STACK}" '
-    def quote: tojson | split("$") | join("$$");
-    def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
-    def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
-    def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
-    def volume: {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
-      + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
-      | with_entries(select(.value != null));
-    def service: .TaskTemplate.ContainerSpec as $container
-      | if ($container.Secrets + $container.Configs | length) > 0 then error("secrets or configs") else . end
-      | "  \(.Name | ltrimstr($stack + "_") | quote):",
-        (.Labels."com.docker.stack.image" // $container.Image | field("    "; "image")),
-        ($container
-          | (.Command | field("    "; "entrypoint")), (.Args | field("    "; "command")),
-            (.User | field("    "; "user")), (.Dir | field("    "; "working_dir")),
-            (.Hostname | field("    "; "hostname")), (.Labels | own_labels | field("    "; "labels")),
-            (.CapabilityAdd | field("    "; "cap_add")), (.CapabilityDrop | field("    "; "cap_drop")),
-            (.DNSConfig.Nameservers | field("    "; "dns")), (.DNSConfig.Search | field("    "; "dns_search")),
-            ([.Hosts[]? | split(" ") | "\(.[1:][]):\(.[0])"] | list("    "; "extra_hosts")),
-            (.Env | list("    "; "environment")), ([.Mounts[]? | volume] | list("    "; "volumes"))),
-        "    networks: [host]", "    deploy:", "      placement:",
-        (.TaskTemplate.Placement.Constraints // error("no placement") | list("        "; "constraints"));
-    "version: \"3.8\"", "services:", (.[].Spec | service),
-    "networks:", "  host:", "    name: host", "    external: true",
-    ([.[].Spec.TaskTemplate.ContainerSpec.Mounts[]? | select(.Type == "volume") | .Source | values | {(.): {name: .}}]
-      | add | field(""; "volumes"))'
-}
+# == swarm/backup-service.sh
+# What a backup needs in order to recreate the Control Plane's services in a new Swarm.
 
 # Prints a stack file for the services that are deployed now. Only a manager can do this.
 export_stack_file() {
@@ -2526,7 +2910,7 @@ export_stack_file() {
   listing=$(docker_once service ls --quiet --filter "label=com.docker.stack.namespace=${STACK}") || return
   if [[ -z "${listing}" ]]; then return 1; fi
   mapfile -t services <<<"${listing}"
-  docker_once service inspect "${services[@]}" | render_stack_file
+  docker_once service inspect "${services[@]}" | jq_render_stack_file -r --arg stack "${STACK}"
 }
 
 # Prints the paths on this host that the container mounts, or that its variables name.
@@ -2551,18 +2935,21 @@ list_service_files() {
   list_tls_files
 }
 
-# Prints the image, the variables and the mounted directories of the Control Plane's container, as JSON.
+# Prints the image, the variables and the mounted directories of the Control Plane's container, and the settings of
+# the Swarm, as JSON.
 describe_service() {
-  local container paths path docker_version
+  local container paths path docker_version swarm DOCKER_INFO
   local -a directories=()
   container=$(inspect_own_container 2>/dev/null) || container='{}'
-  docker_version=$(docker_once info --format '{{json .}}' 2>/dev/null | jq -r '.ServerVersion // ""') || true
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
+  docker_version=$(get_docker_info .ServerVersion)
+  swarm=$(get_swarm_settings)
   paths=$(jq -r '.Mounts[]? | select(.Type != "volume" and .Destination != "/plan-recovery").Source' <<<"${container}")
   while IFS= read -r path; do
     if ! is_responding "${path}" || [[ -d "${path}" ]]; then directories+=("${path}"); fi
   done <<<"${paths}"
-  jq --arg docker "${docker_version}" \
-    '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}}' \
+  jq --arg docker "${docker_version}" --argjson swarm "${swarm}" \
+    '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}, $swarm}' \
     --args "${directories[@]}" <<<"${container}"
 }
 
@@ -2602,6 +2989,8 @@ collect_stack_file() {
     run cp -L -- "${STACK_FILE}" "${target}"
   elif exported=$(export_stack_file 2>/dev/null); then
     printf '%s\n' "${exported}" >"${target}"
+    # An earlier recovery may have left a copy in plan-recovery/, which the next one would prefer to the backup.
+    if [[ -s "${expected}" && "$(<"${expected}")" != "${exported}" ]]; then rewrite_file "${expected}" <"${target}"; fi
   elif [[ -s "${expected}" ]]; then
     run cp -L -- "${expected}" "${target}"
   elif docker_once info --format '{{json .}}' 2>/dev/null \
@@ -2614,13 +3003,16 @@ collect_stack_file() {
 
 require_service_in_backup() {
   local directory="$1"
-  local expected
+  local expected backup_command
   expected=$(get_stack_file)
+  backup_command=$(get_backup_command)
   if [[ ! -s "${directory}/stack.yaml" ]]; then
     die 78 "${BACKUP_FILE} has no stack file, which a new Swarm would need" \
-      "copy yours to ${expected}, run bash before/snapshot-on-${HOST}.sh --apply, then run this script again"
+      "copy yours to ${expected}, run ${backup_command}, then run this script again"
   fi
   require_deployable_stack "${directory}/stack.yaml"
+  SWARM_SETTINGS=$(get_recorded '.swarm // {}')
+  report_new_swarm_settings
 }
 
 # A worker revives nothing: it would create a new Swarm from the stack file.
@@ -2637,8 +3029,8 @@ require_revivable_swarm() {
 assess_orchestrator_losses() {
   local down="$1" hosts="$2"
   local managers
-  managers=$(jq -c --argjson hosts "${hosts}" '[.Swarm.RemoteManagers[]? as $manager
-    | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${DOCKER_INFO}")
+  managers=$(jq -nc 'input as $hosts | [input.Swarm.RemoteManagers[]? as $manager
+    | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${hosts} ${DOCKER_INFO}")
   if [[ "${managers}" != '[]' ]]; then describe_quorum Swarm | assess_losses "${down}" "${managers}"; fi
 }
 
@@ -2649,6 +3041,87 @@ get_repository_info() {
   container=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
   docker_once exec "${container%%$'\n'*}" pgbackrest info --config /opt/pgedge/configs/pgbackrest.backup.conf \
     --stanza db --repo "${number}" --output json
+}
+
+# == assess-losses.jq
+
+# Adds readOnly and lastCopy to a row, given the hosts that are $down and the $voters.
+# A database is read-only once none of its nodes has a primary. A node of one instance keeps writing without etcd, and
+# one with replicas does not. So it takes either every instance, or the single instances and etcd's quorum.
+jq_assess_losses() {
+  jq '
+    def loss($hosts; $more; $among): ([$more, 0] | max) as $more | {
+      count: (($hosts | length) + $more),
+      words: ([($hosts | select(length > 0) | join(", ")),
+        ($among | select($more > 0) | if $more < length then "any \($more) of " else "" end + join(", "))]
+        | if length == 0 then "already" else join(" and ") end)};
+    def quorum_loss($also): ($voters - $down - $also | sort) as $rest
+      | loss($also; ($rest | length) - ($voters | length / 2 | floor); $rest);
+
+    if .kind == "quorum" then .readOnly = quorum_loss([]) | .lastCopy = loss($voters - $down | sort; 0; [])
+    else
+      .lastCopy = loss(([.nodes[][]] | unique) - $down; 0; [])
+      | quorum_loss(([.nodes[] | select(length == 1)[]] | unique) - $down) as $without_etcd
+      | .readOnly = if $without_etcd.count < .lastCopy.count then $without_etcd else .lastCopy end
+    end' "$@"
+}
+
+# == format-exposure.jq
+
+# Formats the rows of list_exposure as a table.
+jq_format_exposure() {
+  jq '
+    def age: if . == "none" then "no backup yet" elif type != "number" then "age unknown"
+      elif . < 7200 then "\(. / 60 | floor) min old" elif . < 172800 then "\(. / 3600 | floor) h old"
+      else "\(. / 86400 | floor) days old" end;
+
+    [["", "READ-ONLY AFTER LOSING", "LAST COPY LOST WITH", "BACKUP OFF THOSE HOSTS"],
+     (.[] | [.name, .readOnly.words, .lastCopy.words, if .offHost == "no" then "NONE" else "\(.offHost), \(.age | age)" end])]
+    | (transpose | map(map(length) | max)) as $widths
+    | .[] | [to_entries[] | .value + " " * ($widths[.key] + 2 - (.value | length))] | add | sub(" +$"; "")' "$@"
+}
+
+# == swarm/render-stack-file.jq
+
+# Converts the output of "docker service inspect" to a stack file for $stack. It fails for services that use secrets or
+# configs, which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
+jq_render_stack_file() {
+  jq '
+    def quote: tojson | split("$") | join("$$");
+    def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
+    def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
+    def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
+
+    # The label has the image of the last deploy, and "docker service update" leaves it as it is. Docker appends a digest
+    # to a tag, which an image from "docker load" would not match.
+    def image: .Labels."com.docker.stack.image" as $deployed | .TaskTemplate.ContainerSpec.Image
+      | if . == $deployed then . else sub("(?<tag>:[^:/@]+)@.*"; .tag) end;
+
+    # The gate of a service belongs to one recovery.
+    def volume: select(.Target != "/plan-recovery")
+      | {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
+        + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
+      | with_entries(select(.value != null));
+
+    def service: .TaskTemplate.ContainerSpec as $container
+      | if ($container.Secrets + $container.Configs | length) > 0 then error("secrets or configs") else . end
+      | "  \(.Name | ltrimstr($stack + "_") | quote):",
+        (image | field("    "; "image")),
+        ($container
+          | (.Command | field("    "; "entrypoint")), (.Args | field("    "; "command")),
+            (.User | field("    "; "user")), (.Dir | field("    "; "working_dir")),
+            (.Hostname | field("    "; "hostname")), (.Labels | own_labels | field("    "; "labels")),
+            (.CapabilityAdd | field("    "; "cap_add")), (.CapabilityDrop | field("    "; "cap_drop")),
+            (.DNSConfig.Nameservers | field("    "; "dns")), (.DNSConfig.Search | field("    "; "dns_search")),
+            ([.Hosts[]? | split(" ") | "\(.[1:][]):\(.[0])"] | list("    "; "extra_hosts")),
+            (.Env | list("    "; "environment")), ([.Mounts[]? | volume] | list("    "; "volumes"))),
+        "    networks: [host]", "    deploy:", "      placement:",
+        (.TaskTemplate.Placement.Constraints // error("no placement") | list("        "; "constraints"));
+
+    "version: \"3.8\"", "services:", (.[].Spec | service),
+    "networks:", "  host:", "    name: host", "    external: true",
+    ([.[].Spec.TaskTemplate.ContainerSpec.Mounts[]? | select(.Type == "volume") | .Source | values | {(.): {name: .}}]
+      | add | field(""; "volumes"))' "$@"
 }
 
 # ---- runtime: the same in every script
@@ -2761,6 +3234,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -2784,7 +3258,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

@@ -18,20 +18,24 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   record_baselines:
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       etcdctl put plan-recovery/baselines/<database>  @save_baseline:6
 #   create_backup:
-#     913   etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)
+#       etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)  @create_backup:14
 #   prune_backups:
-#    1107 ! rm /data/pgedge/control-plane/plan-recovery/snapshots/<backup>  (beyond the newest 14, or 10% of the disk)
+#     ! rm /data/pgedge/control-plane/plan-recovery/snapshots/<backup>  (beyond the newest 14, or 10% of the disk)  @prune_backups:17
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -45,11 +49,16 @@ declare API_URL='http://192.168.104.1:3000'
 declare NEXT='keep a copy of the backup outside this cluster'
 readonly CLUSTER='acme'
 readonly RECOVERY_HOST='host-1'
+declare RECOVERY_API='http://192.168.104.1:3000'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly STACK='control-plane'
 readonly STACK_FILE=''
+readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
+readonly DEADLINE_FRESH='90'
 readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 declare -A CLIENT_URL_OF=(
   ['host-1']='https://192.168.104.1:2379'
@@ -57,7 +66,6 @@ declare -A CLIENT_URL_OF=(
   ['host-3']='https://192.168.104.3:2379'
 )
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE='removing old backups.'
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -65,6 +73,7 @@ readonly -A OPTION_SYNTAX=(
   ['--incident']='N'
   ['--verbose']=''
 )
+readonly IRREVERSIBLE='removing old backups.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -79,12 +88,21 @@ preflight() {
 
 apply() {
   if is_log_large; then step 'Move the lines of earlier backups from plan-recovery/log to log.1' trim_log; fi
+  step "Record each database node's replication sets and sequences in etcd" record_baselines
   step "1.1 Save and verify a backup in ${DATA_DIR}/plan-recovery/snapshots" create_backup
   step 'Keep the newest 14 backups, within 10% of their disk' prune_backups 14 10
   require_complete_backup "${MISSING:-}"
 }
 
 # ---- functions
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
 
 get_existing_parent() {
   local path="$1"
@@ -115,6 +133,20 @@ write_file() {
   sync -- "${path%/*}"
 }
 
+# Like write_file, for a file that exists. Its owner and mode stay, and its old contents are kept as PATH.old.
+rewrite_file() {
+  local path="$1"
+  cat >"${SCRATCH}/rewritten"
+  run cp -a --backup=numbered -- "${path}" "${path}.old"
+  run cp -a -- "${path}" "${path}.new"
+  run cp -- "${SCRATCH}/rewritten" "${path}.new"
+  run sync -- "${path}.old" "${path}.new"
+  run mv -T -- "${path}.new" "${path}"
+  run sync -f -- "${path}"
+}
+
+# == lists.sh
+
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
   local wanted="$1"
@@ -132,6 +164,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -163,12 +197,22 @@ has_address() {
   return 1
 }
 
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+}
+
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
+
+# == options.sh
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
@@ -213,6 +257,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -226,7 +272,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -250,6 +298,30 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
+
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
   local seconds
@@ -269,6 +341,13 @@ with_timeout() {
   return "${status}"
 }
 
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
 # Leaves the last state in LAST_STATE.
 poll_until() {
@@ -286,6 +365,27 @@ poll_until() {
     if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
   done
 }
+
+# Like poll_until, but exits when the time is up.
+wait_for() {
+  local limit="$1" subject="$2"
+  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
+}
+
+die_waiting() {
+  local limit="$1" subject="$2"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+}
+
+# Succeeds until the uptime has reached a deadline.
+is_before() {
+  local deadline="$1"
+  local now
+  now=$(get_uptime)
+  ((now < deadline))
+}
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -380,6 +480,30 @@ require_gnu_tar() {
   require_version 1.29 tar --version
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -404,7 +528,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -423,6 +547,13 @@ fill_in_variables() {
   done
   printf '%s\n' "${filled}"
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -498,9 +629,9 @@ has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -515,11 +646,78 @@ replace_former_addresses() {
   sed -E "${program}"
 }
 
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+
+# == api.sh
+
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
   local seconds="$1"
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
+# == etcd-client.sh
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
@@ -539,6 +737,27 @@ get_members() {
 
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 
+# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# == members.sh
+
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
   local seconds="$1"
@@ -557,6 +776,16 @@ probe_leader() {
   esac
 }
 
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == configured-files.sh
+# Finds the files that the Control Plane's settings name.
+
 # Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
 filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
 
@@ -565,6 +794,8 @@ list_configured_files() {
   local config="$1"
   jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
 }
+
+# == credentials.sh
 
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
@@ -603,16 +834,26 @@ get_ca_fingerprint() {
   openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -627,8 +868,45 @@ require_machine_id() {
   fi
 }
 
+# == swarm/docker.sh
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  spec_before=$(get_spec_before_update "$@")
+  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  until output=$(docker_once "$@" 2>"${error_file}"); do
+    error=$(tail -n 1 -- "${error_file}")
+    now=$(get_uptime)
+    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
 
 # Reads paths inside a container, and prints where its mounts put them on this host.
 map_container_paths() {
@@ -657,6 +935,53 @@ list_tls_files() {
   } | map_container_paths "${mounts}"
 }
 
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true)
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) echo unknown ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  fi
+}
+
+# == swarm/service.sh
+
 require_service_manager() { require_commands 'docker'; }
 
 # Prints where a container's configuration file is on this host, or nothing.
@@ -669,13 +994,23 @@ get_config_path() {
   map_container_paths "${mounts}" <<<"${path}"
 }
 
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
 list_archives() {
-  local file
-  for file in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${file}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${file}"
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
     fi
   done | sort -rn | cut -f 2-
 }
@@ -705,6 +1040,9 @@ get_snapshot_facts() {
       '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
 }
 
+# == share.sh
+# Backups may be on a network share, which the outage that took the servers can take too.
+
 # Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
 # path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
 is_responding() {
@@ -719,11 +1057,35 @@ require_responding() {
   if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
 }
 
+# == version.sh
+# The Control Plane's version. A newer release migrates the data in etcd for good, and an older one cannot read it.
+
 # Prints the version of the Control Plane at an API URL, or "unknown".
 get_api_version() {
   local url="$1"
   api_request 5 -f "${url}/v1/version" | jq -ner 'input.version | strings' 2>/dev/null || echo unknown
 }
+
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# State in plan-recovery/, on disk or in etcd: stack.yaml
+
+# == settings.sh
+# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+
+# Prints the settings that Docker knows now, as JSON.
+get_swarm_settings() {
+  local docker_root state
+  docker_root=$(get_docker_info .DockerRootDir)
+  state=$(jq -c objects "${docker_root}/swarm/docker-state.json" 2>/dev/null) || state=''
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# == stack-reader.sh
+# Reading stack files. Hosts have no YAML tool, and Docker 20.10 has no "stack config". The checks use what is found
+# here only as evidence against a file, so YAML that this does not understand never blocks a recovery.
 
 # Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
 # share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
@@ -835,7 +1197,481 @@ list_external_objects() {
     }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
 }
 
+# == stack.sh
+
 get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
+
+# == swarm-settings.jq
+
+# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
+# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+jq_swarm_settings() {
+  jq '
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in plan-recovery/, on disk or in etcd: baselines
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
+
+get_database() {
+  local database="$1"
+  api_query "/v1/databases/${database}" -c 'select(.spec)'
+}
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_stored_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# == baseline.sh
+# Compares the nodes of a database with what they were. Replication sets and sequences belong to each node, and are lost
+# with its disk, so every backup records them in etcd as the database's baseline.
+
+# Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
+get_profiles() {
+  local database="$1" database_file="$2"
+  local name instances instance sql database_resources
+  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
+  database_resources=$(get_database_resources "${database}") || return
+  name=$(jq -r .spec.database_name "${database_file}")
+  instances=$(jq -r '.instances[]?.id' "${database_file}")
+  sql=$(sql_node_profile)
+  ( # so that it waits for no other job
+    for instance in ${instances}; do
+      ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/profile.${instance}" &
+    done
+    wait
+  )
+  for instance in ${instances}; do
+    jq -c --arg instance "${instance}" 'values | {(.node): (. + {$instance})}' "${SCRATCH}/profile.${instance}"
+  done | jq -sc 'add // {}'
+}
+
+# Prints {NODE: PROFILE} as of the last backup, or {}.
+get_baseline() {
+  local database="$1"
+  etcdctl_timed get --print-value-only "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
+}
+
+# Stores the baseline on standard input. Compressed, one with thousands of tables fits into an etcd request.
+save_baseline() {
+  local database="$1"
+  local value
+  value=$(gzip -cn | base64 -w 0)
+  # Change: etcdctl put plan-recovery/baselines/${database}
+  run etcdctl_timed put "plan-recovery/baselines/${database}" <<<"${value}"
+}
+
+# Reads profiles, and prints them with the baseline as {profiles, baseline, rebuilt}. A node that was restored from its
+# own backups looks like an original one, so it has to be named as rebuilt.
+load_comparison() {
+  local database="$1" rebuilt="${2:-}"
+  { cat && get_baseline "${database}" </dev/null; } \
+    | jq -nc --arg rebuilt "${rebuilt}" '{profiles: input, baseline: input, $rebuilt}'
+}
+
+# == patroni.sh
+# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# == postgres.sh
+# Asks a Postgres instance what it holds.
+
+# Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
+ask_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local answer error_file="${SCRATCH}/error.${instance}"
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
+    && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
+    return 0
+  fi
+  debug "could not query ${instance}: $(<"${error_file}")"
+  echo null
+}
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
+
+can_query_database() { true; }
+
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# network, so psql runs there with an instance's certificate, as Spock does.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local resources connection containers
+  local -a psql_command
+  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
+  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
+    | "host=\(.PeerHost) port=\(.PeerPort) "
+      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
+    <<<"${resources}") || return
+  psql_command=(env "PGDATABASE=${database_name}"
+    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  if [[ -n "${containers}" ]]; then
+    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  else
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
+  fi
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data. Ordinary containers cannot attach to a database's network.
+run_beside_instance() (
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
+  local -a options
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
+  mapfile -t options <<<"${option_lines}"
+
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+)
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
+}
+
+# == find-gaps.jq
+
+# Reads a comparison (see load_comparison), and prints what the nodes lack, as an array in the order to fix it:
+#   node, kind, text   where and what it is
+#   sql                the statement that closes the gap, on that node
+#   is_certain         the statement needs no decision
+#   is_of_rebuilt      the gap comes from rebuilding a node
+#   repair             which rows may be missing because of it
+jq_find_gaps() {
+  jq '
+    # What each node should be like. The input is {profiles, baseline, rebuilt}: see load_comparison.
+    def nodes: .profiles | keys[];
+
+    # A baseline that no node comes from is of an earlier database with the same id.
+    def drop_foreign_baseline: if any(nodes as $node | .profiles[$node].system == .baseline[$node].system; .) then .
+      else .baseline = {} end;
+
+    # A node that kept its disk is what it was before the loss. A rebuilt one is only what the Control Plane made of it.
+    def is_rebuilt($node): .profiles[$node] as $now | .baseline[$node] as $before
+      | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
+    def originals: nodes as $node | select(is_rebuilt($node) | not) | $node;
+    def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
+
+    # What the baseline has for a rebuilt node, unless the other nodes show that it has been changed on purpose since.
+    def recorded($node; part):
+      select(all(originals as $other | (.baseline[$other] | part) as $before
+        | $before == null or $before == (.profiles[$other] | part); .))
+      | .baseline[$node] | part | values;
+
+    # The nodes that a rebuilt node is modelled on where the baseline does not tell, its source first.
+    def models($node): .profiles[$node].source as $source | [originals] | sort_by(. != $source)[];
+
+    def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
+
+    def expected_sequence($node; $name):
+      [recorded($node; .sequences[$name].definition), .profiles[$node].sequences[$name].definition][0] as $definition
+      | .baseline[$node].sequences[$name] | values | .definition = $definition;
+
+
+    def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
+    def locally: "SET spock.enable_ddl_replication = off; \(.)";
+
+    # Spock chooses either default set for a partitioned table, depending on how it was created. What is replicated
+    # depends only on the sets of its partitions, but they are copied only if the parent is in some set.
+    def membership($table): . as $profile | .tables[$table] | values
+      | if $profile.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
+
+    def expect_table($node; $table): .profiles as $profiles | ($profiles[$node] | membership($table)) as $now
+      | if is_rebuilt($node) then
+          first((recorded($node; .tables[$table]) | {sets: ., is_certain: true}),
+            # A row filter often names the node that it is on.
+            ($profiles[models($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
+        else
+          [$profiles[originals] | membership($table)] as $all
+          | select($all | any(map(.set) != ($now | map(.set))))
+          | {sets: (.baseline[$node].tables[$table] // ($all | max_by(length)))}
+          | select((.sets | map(.set)) != ($now | map(.set)))
+        end
+      | select((.sets as $sets | $profiles[$node] | .tables = {($table): $sets} | membership($table)) != $now);
+
+    def table_gaps: nodes as $node | .profiles[$node].tables as $tables | ($tables | keys[]) as $table
+      | $tables[$table] as $now | expect_table($node; $table) | (.sets | map(.set) | join(", ")) as $names
+      | . + {$node, kind: "table", sql: ([
+          (($now - .sets)[] | "SELECT spock.repset_remove_table(\(.set | literal), \($table | literal), false);"),
+          ((.sets - $now)[] | "SELECT spock.repset_add_table(\(.set | literal), \($table | literal), include_partitions => false"
+            + if .columns then ", columns => ARRAY[\(.columns | map(literal) | join(", "))]" else "" end
+            + if .filter then ", row_filter => \(.filter | literal));" else ");" end)] | join(" "))}
+      + if .sets == [] then {text: "\($node) replicates \($table), which should be local"}
+        elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), and other nodes have this one"}
+        else {text: "\($node) does not replicate \($table) (\($names)) as it should"} end
+      + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
+
+    def missing_tables: nodes as $node | (nodes | select(. != $node)) as $other
+      | (.profiles[$other].tables | to_entries[] | select(.value != []).key) as $table
+      | select(.profiles[$node].tables[$table] == null)
+      | select(.baseline[$other].tables[$table] == null or .baseline[$node].tables[$table] != null)
+      | {$node, kind: "missing table", text: "\($node) has no table \($table), which \($other) replicates: create it there",
+        repair: "\($node) is missing rows of \($table), because it had no such table"};
+
+    def set_gaps: rebuilt_nodes as $node | .profiles[$node].sets as $now
+      | ([{}, .profiles[models($node)].sets, .baseline[$node].sets] | add | to_entries[])
+        as {key: $set, value: $actions}
+      | select($now[$set] != $actions)
+      | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
+        sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
+
+    # The Control Plane subscribes only to the default sets, both on a new node and to it.
+    def should_subscribe($node; $provider; $set):
+      if .baseline[$node].subscriptions[$provider] and .baseline[$provider].sets[$set] then
+        any(.baseline[$node].subscriptions[$provider].sets[]; . == $set)
+      else
+        [.profiles[originals].subscriptions[originals] | values] as $others
+        | any(.profiles[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
+      end;
+
+    def subscription_gaps: nodes as $node | (.profiles[$node].subscriptions | to_entries[]) as {key: $provider, $value}
+      | select(.profiles[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
+      | ((.profiles[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
+      | {$node, $provider, $set, kind: "subscription", is_certain: true, is_of_rebuilt: true,
+        text: "\($node) does not subscribe to the set \($set) of \($provider)",
+        sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
+        repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
+
+    # Without a baseline, the range of a lost node is unknown. The statement gives it one far above all others.
+    def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
+      | [expected_sequence($node; $name)][0] as $before
+      | [.profiles[].sequences[$name] | select(.is_called).next] as $used
+      | {$node, kind: "sequence"}
+      + if $before then
+          select(($now | is_behind($before)) or (($now.is_called | not) and $now.definition != $before.definition))
+          | {text: "the sequence \($name) on \($node) has restarted. This skips a million values after the last backup",
+            sql: ("ALTER SEQUENCE \($name) \($before.definition) RESTART; "
+              + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);" | locally)}
+        else
+          select(($now.is_called | not) and ($now.has_rows or $used != []))
+          | select(.profiles[$node].tables[$now.table // ""] != [])
+          | ([nodes] | index([$node]) + 1) as $rank
+          | ([($now | select(.table) | "(SELECT max(\(.column)) FROM \(.table))"), $used[], "0"] | join(", ")) as $highest
+          | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This starts a new one",
+            sql: ("ALTER SEQUENCE \($name) NO MAXVALUE; "
+              + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | locally)}
+        end;
+
+    def view_gaps: rebuilt_nodes as $node | (.profiles[$node].views[] | select(.is_populated | not).name) as $name
+      | select(first((.baseline[$node], .profiles[models($node)]).views[]? | select(.name == $name)).is_populated)
+      | {$node, kind: "view", is_certain: true, text: "the materialized view \($name) on \($node) is empty",
+        sql: ("REFRESH MATERIALIZED VIEW \($name);" | locally)};
+
+    def extension_gaps: rebuilt_nodes as $node
+      | (first(recorded($node; .extensions), .profiles[models($node)].extensions) - .profiles[$node].extensions)[]
+      | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
+        sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
+
+    drop_foreign_baseline | . as $comparison
+    | [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
+    | map(.node as $node | .is_of_rebuilt //= ($comparison | is_rebuilt($node)))' "$@"
+}
+
+# == node-profile.sql
+
+# What a Spock node keeps for itself, so that no other node can be relied on to have the same. A replica returns nothing.
+#   system          identifies its Postgres cluster. A copied node has a new one, and a restored node keeps it
+#   source          the node that it was copied from, if that is still subscribed to
+#   sets            {SET: [insert, update, delete, truncate]}
+#   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
+#   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
+#   views           [{name, is_populated}] of the materialized views, in the order of their creation
+sql_node_profile() {
+  cat <<'SQL'
+    DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
+    BEGIN
+      -- pg_sequences does not show where a sequence will begin that has not been used yet.
+      FOR sequence IN
+        SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery()
+      LOOP
+        EXECUTE format('SELECT to_jsonb(s) FROM (SELECT tableoid AS id, * FROM %s) s', sequence) INTO state;
+        states := states || state;
+      END LOOP;
+      PERFORM set_config('plan.sequences', to_jsonb(states)::text, false);
+    END $$;
+    WITH relations AS (
+        SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
+        FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+        WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
+          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake')),
+      memberships AS (
+        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+          'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) GROUP BY 1),
+      consumers AS (
+        SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
+        FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
+        UNION ALL
+        SELECT objid, refobjid, refobjsubid, '' FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'),
+      sequences AS (
+        SELECT DISTINCT ON (s.oid) s.name, expression, jsonb_build_object(
+          'definition', format('INCREMENT %s MINVALUE %s MAXVALUE %s START %s', seqincrement, seqmin, seqmax, seqstart),
+          'increment', seqincrement::text, 'next', (last_value + seqincrement * is_called::int)::text,
+          'is_called', is_called, 'table', t.name, 'column', quote_ident(attname),
+          'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p') AS entry
+        FROM jsonb_to_recordset(current_setting('plan.sequences')::jsonb)
+          AS (id oid, last_value numeric, is_called boolean)
+        JOIN pg_sequence ON seqrelid = id
+        JOIN relations s ON s.oid = id
+        LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition
+          JOIN pg_attribute ON attrelid = relation AND attnum = number
+            AND atttypid = ANY ('{int2,int4,int8,numeric}'::regtype[])) ON sequence = s.oid
+        ORDER BY s.oid, t.oid),
+      subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
+      copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)
+    SELECT jsonb_build_object(
+      'node', (SELECT node_name FROM spock.local_node JOIN spock.node USING (node_id)),
+      'system', (SELECT system_identifier::text FROM pg_control_system()),
+      'source', (SELECT min(node_name::text) FROM copies WHERE sync_kind = 'f'),
+      'sets', (SELECT jsonb_object_agg(set_name,
+        ARRAY[replicate_insert, replicate_update, replicate_delete, replicate_truncate]) FROM spock.replication_set),
+      'tables', (SELECT coalesce(jsonb_object_agg(name, coalesce(sets, '[]')), '{}')
+        FROM relations LEFT JOIN memberships USING (oid) WHERE relkind IN ('r', 'p')),
+      'parents', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relkind = 'p'),
+      'partitions', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relispartition),
+      'subscriptions', (SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object('name', sub_name,
+        'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
+      'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
+        WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+      'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+      'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
+        WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
+      'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
+        WHERE relkind = 'm' ORDER BY oid),
+      'extensions', ARRAY(SELECT quote_ident(extname) FROM pg_extension),
+      'has_large_objects', EXISTS (SELECT FROM pg_largeobject_metadata))
+    WHERE NOT pg_is_in_recovery()
+SQL
+}
+
+# == swarm/list-query-options.jq
+
+# Reads an instance's service, and prints the arguments for another one on the same node, with its networks, its
+# certificates and its image.
+jq_list_query_options() {
+  jq '
+    .[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image' "$@"
+}
+
+# ==== 14. Backup ======================================================================================================
+# Before an incident: takes backups of the Control Plane's state, copies them off the host, and rehearses a recovery.
+#
+# Sets: BACKUP_FILE, ETCDCTL_ENDPOINTS, EXIT_HOOKS, MISSING, STAGING_DIR
+# State in plan-recovery/, on disk or in etcd: backup, log, restore, snapshots
+
+# == baselines.sh
+# Records what each database node is like, so that one that is rebuilt after a loss can be made the same again.
+
+# A backup of etcd matters more than this, so a failure is only a warning, and the time is limited. With too many
+# databases for that, each backup takes others.
+record_baselines() {
+  local databases database deadline
+  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  if ! databases=$(list_databases_to_record | sort -R); then
+    warn "could not list the databases, so this backup has their replication sets and sequences as of the last one"
+    return 0
+  fi
+  for database in ${databases}; do
+    is_before "${deadline}" || break
+    if ! record_baseline "${database}"; then
+      warn "could not record the replication sets and sequences of database ${database}: plan-recovery/log says why"
+    fi
+  done
+}
+
+# Each server takes the replicated databases that it has an instance of. The first also takes those on client hosts.
+list_databases_to_record() {
+  local databases restoring
+  databases=$(get_databases) || return
+  restoring=$(get_keys_below plan-recovery/restore/ | jq -r 'keys | join(",")') || return
+  jq_list_databases_to_record -r --arg host "${HOST}" --arg servers "${SERVERS[*]}" --arg restoring "${restoring}" \
+    <<<"${databases}"
+}
+
+# A rebuilt node that is not complete yet must not become its own model.
+record_baseline() {
+  local database="$1"
+  local database_file="${SCRATCH}/baseline-database.json" comparison gaps baseline
+  get_database "${database}" >"${database_file}" || return
+  can_query_database "${database_file}" || return 0
+  comparison=$(get_profiles "${database}" "${database_file}" | load_comparison "${database}") || return
+  jq -e '.profiles != {}' <<<"${comparison}" >/dev/null || return
+  gaps=$(jq_find_gaps -c <<<"${comparison}") || return
+  baseline=$(jq_merge_baseline -nc <<<"${comparison} ${gaps}") || return
+  if [[ -n "${baseline}" ]]; then save_baseline "${database}" <<<"${baseline}"; fi
+}
+
+# == create.sh
+# Writing backups. An archive is built in snapshots/.partial, and gets its name once it is verified and on disk.
 
 # Points etcdctl at this host's member. Without a leader, nobody can log in to it.
 require_live_etcd() {
@@ -1024,11 +1860,18 @@ record_backup() {
 
 require_complete_backup() {
   local missing="$1"
+  local backup_command
   if [[ -n "${missing}" ]]; then
+    backup_command=$(get_backup_command)
     die 1 "${BACKUP_FILE} is incomplete. Missing: ${missing}" \
-      "supply what is missing or correct the inventory, then run: bash before/snapshot-on-${HOST}.sh --apply"
+      "supply what is missing or correct the inventory, then run: ${backup_command}"
   fi
 }
+
+get_backup_command() { printf 'bash %q --apply\n' "${SELF%/*}/snapshot-on-${HOST}.sh"; }
+
+# == pack.sh
+# Packing the staged snapshot and the files in a directory into the staged archive.
 
 pack_archive() {
   local directory="$1"
@@ -1088,6 +1931,8 @@ pack_in_place() {
   fi
 }
 
+# == retention.sh
+
 # Removes the oldest backups beyond a number, or beyond a percentage of their disk. The newest one and the newest
 # complete one always stay, and so does every file that these scripts did not name.
 prune_backups() {
@@ -1135,36 +1980,8 @@ get_newest_complete_archive() {
   done <<<"${files}" 2>/dev/null
 }
 
-# Converts the output of "docker service inspect" to a stack file. It fails for services that use secrets or configs,
-# which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
-render_stack_file() {
-  jq -r --arg stack "${STACK}" '
-    def quote: tojson | split("$") | join("$$");
-    def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
-    def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
-    def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
-    def volume: {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
-      + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
-      | with_entries(select(.value != null));
-    def service: .TaskTemplate.ContainerSpec as $container
-      | if ($container.Secrets + $container.Configs | length) > 0 then error("secrets or configs") else . end
-      | "  \(.Name | ltrimstr($stack + "_") | quote):",
-        (.Labels."com.docker.stack.image" // $container.Image | field("    "; "image")),
-        ($container
-          | (.Command | field("    "; "entrypoint")), (.Args | field("    "; "command")),
-            (.User | field("    "; "user")), (.Dir | field("    "; "working_dir")),
-            (.Hostname | field("    "; "hostname")), (.Labels | own_labels | field("    "; "labels")),
-            (.CapabilityAdd | field("    "; "cap_add")), (.CapabilityDrop | field("    "; "cap_drop")),
-            (.DNSConfig.Nameservers | field("    "; "dns")), (.DNSConfig.Search | field("    "; "dns_search")),
-            ([.Hosts[]? | split(" ") | "\(.[1:][]):\(.[0])"] | list("    "; "extra_hosts")),
-            (.Env | list("    "; "environment")), ([.Mounts[]? | volume] | list("    "; "volumes"))),
-        "    networks: [host]", "    deploy:", "      placement:",
-        (.TaskTemplate.Placement.Constraints // error("no placement") | list("        "; "constraints"));
-    "version: \"3.8\"", "services:", (.[].Spec | service),
-    "networks:", "  host:", "    name: host", "    external: true",
-    ([.[].Spec.TaskTemplate.ContainerSpec.Mounts[]? | select(.Type == "volume") | .Source | values | {(.): {name: .}}]
-      | add | field(""; "volumes"))'
-}
+# == swarm/backup-service.sh
+# What a backup needs in order to recreate the Control Plane's services in a new Swarm.
 
 # Prints a stack file for the services that are deployed now. Only a manager can do this.
 export_stack_file() {
@@ -1173,7 +1990,7 @@ export_stack_file() {
   listing=$(docker_once service ls --quiet --filter "label=com.docker.stack.namespace=${STACK}") || return
   if [[ -z "${listing}" ]]; then return 1; fi
   mapfile -t services <<<"${listing}"
-  docker_once service inspect "${services[@]}" | render_stack_file
+  docker_once service inspect "${services[@]}" | jq_render_stack_file -r --arg stack "${STACK}"
 }
 
 # Prints the paths on this host that the container mounts, or that its variables name.
@@ -1198,18 +2015,21 @@ list_service_files() {
   list_tls_files
 }
 
-# Prints the image, the variables and the mounted directories of the Control Plane's container, as JSON.
+# Prints the image, the variables and the mounted directories of the Control Plane's container, and the settings of
+# the Swarm, as JSON.
 describe_service() {
-  local container paths path docker_version
+  local container paths path docker_version swarm DOCKER_INFO
   local -a directories=()
   container=$(inspect_own_container 2>/dev/null) || container='{}'
-  docker_version=$(docker_once info --format '{{json .}}' 2>/dev/null | jq -r '.ServerVersion // ""') || true
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
+  docker_version=$(get_docker_info .ServerVersion)
+  swarm=$(get_swarm_settings)
   paths=$(jq -r '.Mounts[]? | select(.Type != "volume" and .Destination != "/plan-recovery").Source' <<<"${container}")
   while IFS= read -r path; do
     if ! is_responding "${path}" || [[ -d "${path}" ]]; then directories+=("${path}"); fi
   done <<<"${paths}"
-  jq --arg docker "${docker_version}" \
-    '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}}' \
+  jq --arg docker "${docker_version}" --argjson swarm "${swarm}" \
+    '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}, $swarm}' \
     --args "${directories[@]}" <<<"${container}"
 }
 
@@ -1249,6 +2069,8 @@ collect_stack_file() {
     run cp -L -- "${STACK_FILE}" "${target}"
   elif exported=$(export_stack_file 2>/dev/null); then
     printf '%s\n' "${exported}" >"${target}"
+    # An earlier recovery may have left a copy in plan-recovery/, which the next one would prefer to the backup.
+    if [[ -s "${expected}" && "$(<"${expected}")" != "${exported}" ]]; then rewrite_file "${expected}" <"${target}"; fi
   elif [[ -s "${expected}" ]]; then
     run cp -L -- "${expected}" "${target}"
   elif docker_once info --format '{{json .}}' 2>/dev/null \
@@ -1257,6 +2079,74 @@ collect_stack_file() {
   else
     note_missing "${expected} (stack ${STACK} could not be exported instead)"
   fi
+}
+
+# == list-databases-to-record.jq
+
+# Reads the databases, and prints those of several nodes whose baseline $host records. One that is being changed is left out.
+jq_list_databases_to_record() {
+  jq '
+    ($servers / " ") as $servers
+    | .[] | select(.state | IN("available", "degraded")) | select(IN(.id; $restoring / "," | .[]) | not)
+    | .id as $id | [.instances[]?] | select(map(.node_name) | unique | length > 1)
+    | select(any(.host_id == $host) or ($host == $servers[0] and all(.host_id | IN($servers[]) | not))) | $id' "$@"
+}
+
+# == merge-baseline.jq
+
+# Reads a comparison and its gaps, and prints the new baseline, or nothing while a node that the old one knows has been
+# rebuilt and is not complete. What is recorded about a node that is away, and the subscriptions to it, are kept.
+jq_merge_baseline() {
+  jq '
+    input as {$profiles, $baseline} | input as $gaps
+    | [$profiles | to_entries[] | select($baseline[.key]) | .value.system == $baseline[.key].system] as $are_same
+    | if $are_same | any then $baseline else {} end
+    | select(. == {} or ($are_same | all) or ($gaps | any(.is_of_rebuilt) | not))
+    | reduce ($profiles | to_entries[]) as {$key, $value} (.;
+      .[$key] = $value + {subscriptions: (.[$key].subscriptions + $value.subscriptions)})' "$@"
+}
+
+# == swarm/render-stack-file.jq
+
+# Converts the output of "docker service inspect" to a stack file for $stack. It fails for services that use secrets or
+# configs, which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
+jq_render_stack_file() {
+  jq '
+    def quote: tojson | split("$") | join("$$");
+    def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
+    def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
+    def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
+
+    # The label has the image of the last deploy, and "docker service update" leaves it as it is. Docker appends a digest
+    # to a tag, which an image from "docker load" would not match.
+    def image: .Labels."com.docker.stack.image" as $deployed | .TaskTemplate.ContainerSpec.Image
+      | if . == $deployed then . else sub("(?<tag>:[^:/@]+)@.*"; .tag) end;
+
+    # The gate of a service belongs to one recovery.
+    def volume: select(.Target != "/plan-recovery")
+      | {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
+        + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
+      | with_entries(select(.value != null));
+
+    def service: .TaskTemplate.ContainerSpec as $container
+      | if ($container.Secrets + $container.Configs | length) > 0 then error("secrets or configs") else . end
+      | "  \(.Name | ltrimstr($stack + "_") | quote):",
+        (image | field("    "; "image")),
+        ($container
+          | (.Command | field("    "; "entrypoint")), (.Args | field("    "; "command")),
+            (.User | field("    "; "user")), (.Dir | field("    "; "working_dir")),
+            (.Hostname | field("    "; "hostname")), (.Labels | own_labels | field("    "; "labels")),
+            (.CapabilityAdd | field("    "; "cap_add")), (.CapabilityDrop | field("    "; "cap_drop")),
+            (.DNSConfig.Nameservers | field("    "; "dns")), (.DNSConfig.Search | field("    "; "dns_search")),
+            ([.Hosts[]? | split(" ") | "\(.[1:][]):\(.[0])"] | list("    "; "extra_hosts")),
+            (.Env | list("    "; "environment")), ([.Mounts[]? | volume] | list("    "; "volumes"))),
+        "    networks: [host]", "    deploy:", "      placement:",
+        (.TaskTemplate.Placement.Constraints // error("no placement") | list("        "; "constraints"));
+
+    "version: \"3.8\"", "services:", (.[].Spec | service),
+    "networks:", "  host:", "    name: host", "    external: true",
+    ([.[].Spec.TaskTemplate.ContainerSpec.Mounts[]? | select(.Type == "volume") | .Source | values | {(.): {name: .}}]
+      | add | field(""; "volumes"))' "$@"
 }
 
 # ---- runtime: the same in every script
@@ -1369,6 +2259,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -1392,7 +2283,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

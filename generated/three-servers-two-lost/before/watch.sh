@@ -11,6 +11,7 @@
 #   1 WARNING   one more failure would lose quorum; etcd uses 80% of its quota, or has a member that this bundle does
 #               not know; a certificate expires within 30 days; no backup or off-host copy for 48 hours; no successful
 #               rehearsal for 14 days; a database has one copy and no repository, or no recent backup in its repository;
+#               a recovery is unfinished, or keeps a new database node closed;
 #               the stack file pins a node that no longer exists
 #   2 CRITICAL  etcd has no leader or has raised an alarm; a recovery keeps a database node read-only;
 #               a certificate expires within 7 days
@@ -21,7 +22,7 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -51,7 +52,9 @@ main() {
   check_quorum
   check_membership
   check_storage
+  check_recovery
   check_holds
+  check_closed_nodes
   check_etcd_certificates
   check_backup
   check_off_host_copy
@@ -66,6 +69,127 @@ main() {
 }
 
 # ---- functions
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+
+# == data-directory.sh
+
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# == lists.sh
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+
+# == progress.sh
+# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
+# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+
+# Prints the state of the recovery in a directory: how it was given up, or else its stage.
+#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
+#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
+#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Only the recovery host has the file `source`.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the recovery that began last in a plan-recovery directory, under any plan, or nothing.
+# Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
+get_current_run() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # not snapshots/, which may hang
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+
+# == share.sh
+# Backups may be on a network share, which the outage that took the servers can take too.
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+# ==== 15. Monitoring ==================================================================================================
+# Observes the hosts and the cluster, and changes neither. triage.sh reports what an incident has left, and watch.sh
+# warns before one.
+#
+# Sets: HEALTH, HEALTHY_URL, HOST, MESSAGES, METRIC_NAMES, PERFORMANCE_DATA, SAMPLES_OF, UNKNOWN_MEMBERS, VOTERS
+# State in plan-recovery/, on disk or in etcd: closed, exposure, holds, log, snapshots
+
+# == watch/etcd.sh
+# The etcd checks of watch.sh.
 
 # Needs only the client certificate, not a login, so it works without quorum.
 fetch_from_member() {
@@ -243,6 +367,9 @@ check_storage() {
   fi
 }
 
+# == watch/exposure.sh
+# The figures of the last rehearsal's table: what the loss of how many hosts would cost.
+
 check_exposure() {
   local kind name read_only last_copy off_host age
   if [[ ! -r plan-recovery/exposure ]]; then return 0; fi # check_rehearsal reports it
@@ -274,6 +401,9 @@ check_database_exposure() {
     add_result "${WARNING}" "the last rehearsal found no backup of database ${database} from the 8 days before it"
   fi
 }
+
+# == watch/host.sh
+# The checks of watch.sh on the local host: certificates, backups and service configuration.
 
 # Sets HOST from the etcd user in the data directory, and changes to that directory.
 enter_own_data_dir() {
@@ -415,7 +545,39 @@ check_holds() {
   mapfile -t holds < <(printf '%s' "${listing}")
   add_metric promotion_holds "${#holds[@]}" 'Number of database nodes that a recovery on this host keeps read-only.'
   if ((${#holds[@]} > 0)); then
-    add_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run bash recover.sh on ${HOST}"
+    add_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run sudo bash recover.sh on ${HOST}"
+  fi
+}
+
+# Until a recovery is finished, servers may be missing or depend on their gates.
+check_recovery() {
+  local directory state='none' unfinished=0
+  directory=$(get_current_run plan-recovery)
+  if [[ -n "${directory}" ]]; then state=$(get_recovery_state "${directory}"); fi
+  if is_one_of "${state}" begun restored started cleared rolling-back; then
+    unfinished=1
+    add_result "${WARNING}" "recovery ${directory##*/} is unfinished (${state}): run bash recover.sh --status on ${HOST}"
+  fi
+  add_metric recovery_unfinished "${unfinished}" 'Whether a recovery or its rollback is unfinished on this host.'
+}
+
+# Prints DATABASE:NODE for each copied node that the scripts on this host have not opened to clients yet.
+list_closed_nodes() {
+  local file node
+  for file in plan-recovery/closed/*; do
+    if [[ ! -r "${file}" ]]; then continue; fi
+    while read -r node; do echo "${file##*/}:${node}"; done <"${file}"
+  done
+}
+
+check_closed_nodes() {
+  local listing
+  local -a nodes
+  listing=$(list_closed_nodes)
+  mapfile -t nodes < <(printf '%s' "${listing}")
+  add_metric closed_nodes "${#nodes[@]}" 'Number of new database nodes that a recovery on this host keeps closed to clients.'
+  if ((${#nodes[@]} > 0)); then
+    add_result "${WARNING}" "new database nodes are closed to clients (${nodes[*]}): unless it is running, run bash recover.sh on ${HOST}"
   fi
 }
 
@@ -457,6 +619,9 @@ check_node_pins() {
     add_result "${WARNING}" "${stack_file} pins nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
   fi
 }
+
+# == watch/report.sh
+# Collecting and printing the results of watch.sh.
 
 exit_unknown() {
   local message="$1"
@@ -521,15 +686,6 @@ format_count() {
     echo "${count} ${noun}s"
   fi
 }
-
-# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
-# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
-is_responding() {
-  local path="$1"
-  local status=0 killed=137
-  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
-  ((status != killed))
-} >/dev/null 2>&1
 
 # Without errexit, so that one failed check does not hide the others.
 set -uo pipefail

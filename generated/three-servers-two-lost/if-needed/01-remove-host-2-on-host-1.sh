@@ -30,49 +30,49 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#    1529   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1531   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
 #   announce:  [rarely, if the cluster has kept its quorum]
-#    1731   etcdctl put plan-recovery ...
+#       etcdctl put plan-recovery ...  @announce_replacement:7
 #   drop_membership:  [rarely, if --reattach is given]
-#    1078   docker service update --replicas 0 ... control-plane_host-2
-#    2130 ! etcdctl member remove <the member of host-2>
+#       docker service update --replicas 0 ... control-plane_host-2  @retire_service:6
+#     ! etcdctl member remove <the member of host-2>  @remove_etcd_member:6
 #   delete_database:  [rarely, if a database has no node left, and an option names it]
-#    2192   etcdctl put plan-recovery/restore/$database
-#    1272   etcdctl put plan-recovery/removed/$database
-#    2076 ! etcdctl user delete instance-<instance>
-#    1486 ! docker service rm <service>  (each one of $database)
-#    1671 ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)
-#    1651 ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true
+#       etcdctl put plan-recovery/restore/$database  @request_restoration:12
+#       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
+#     ! etcdctl user delete instance-<instance>  @revoke_logins:7
+#     ! docker service rm <service>  (each one of $database)  @remove_database_services:5
+#     ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)  @forget_instance_resources:10
+#     ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true  @delete_database_entry:4
 #   remove_database_hosts:
-#    1529   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1531   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2055 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)
-#    2337 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2346   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    1272   etcdctl put plan-recovery/removed/$database
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  @remove_database_hosts:15
+#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
+#       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @release_database:19
+#       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
 #   revoke_removed_logins:
-#    2076 ! etcdctl user delete instance-<instance>
+#     ! etcdctl user delete instance-<instance>  @revoke_logins:7
 #   retire_service:
-#    1078   docker service update --replicas 0 ... control-plane_host-2
+#       docker service update --replicas 0 ... control-plane_host-2  @retire_service:6
 #   remove_host_entry:
-#    1272   etcdctl put plan-recovery/removed/<database>
-#    2112   etcdctl del plan-recovery/retired/host-2
-#    2114 ! DELETE http://192.168.104.1:3000/v1/hosts/host-2
-#    2130 ! etcdctl member remove <the member of host-2>
+#       etcdctl put plan-recovery/removed/<database>  @edit_removal_record:7
+#       etcdctl del plan-recovery/retired/host-2  @remove_host_entry:11
+#     ! DELETE http://192.168.104.1:3000/v1/hosts/host-2  @remove_host_entry:13
+#     ! etcdctl member remove <the member of host-2>  @remove_etcd_member:6
 #   record_retirement:  [rarely, if --retire is given]
-#    2146   etcdctl put plan-recovery/retired/host-2
+#       etcdctl put plan-recovery/retired/host-2  @record_retirement:3
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -123,7 +123,6 @@ readonly -A SERVICE_OF=(
   ['host-3']='control-plane_host-3'
 )
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE='the database nodes on host-2 are dropped, along with any rows they had not yet replicated.'
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -141,6 +140,7 @@ readonly -A OPTION_SYNTAX=(
   ['--connect-as']='USER'
   ['--parallel']='N'
 )
+readonly IRREVERSIBLE='the database nodes on host-2 are dropped, along with any rows they had not yet replicated.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -201,10 +201,27 @@ drop_membership() {
 
 # ---- functions
 
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
+
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
 }
 
 # Writes standard input to a file, which appears complete or not at all, even across a power cut.
@@ -215,6 +232,8 @@ write_file() {
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
 }
+
+# == lists.sh
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -233,6 +252,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -296,6 +317,8 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+# == options.sh
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -339,6 +362,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -352,7 +377,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -376,17 +403,29 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
-# Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
-fill_sql() {
-  local sql variable value quote="'"
-  IFS= read -rd '' sql || true
-  for variable in "$@"; do
-    value="${variable#*=}"
-    value="${value//"${quote}"/"${quote}${quote}"}"
-    sql="${sql//":${quote}${variable%%=*}${quote}"/"${quote}${value}${quote}"}"
-  done
-  printf '%s' "${sql}"
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
 }
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -442,6 +481,8 @@ die_waiting() {
   local limit="$1" subject="$2"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -512,6 +553,30 @@ require_base_tools() {
   fi
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -536,7 +601,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -555,6 +620,13 @@ fill_in_variables() {
   done
   printf '%s\n' "${filled}"
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -660,9 +732,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -676,6 +748,55 @@ replace_former_addresses() {
   done
   sed -E "${program}"
 }
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_ENTRIES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
+
+# == api.sh
 
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
@@ -738,6 +859,8 @@ get_host_field() {
   jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
 }
 
+# == etcd-client.sh
+
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -782,11 +905,15 @@ get_stored_value() {
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
+# == etcd-server.sh
+
 # etcdctl has no exit status for this.
 is_login_denied() {
   local error="$1"
   [[ "${error}" == *'authentication failed'* ]]
 }
+
+# == members.sh
 
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
@@ -891,6 +1018,15 @@ survey_servers() {
   done <<<"${answers}"
 }
 
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == credentials.sh
+
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
   require_this_machine
@@ -922,16 +1058,26 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -945,6 +1091,8 @@ require_machine_id() {
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
+
+# == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -984,13 +1132,15 @@ get_service_spec() {
   docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
-# Prints nothing unless the service is held.
+# == swarm/gate.sh
+
+# Prints nothing unless the service is gated.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
 }
 
-# Updates a service with the given options, and removes its hold if it has one.
+# Updates a service with the given options, and removes its gate if it has one.
 release_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
@@ -1021,11 +1171,17 @@ get_deployed_hosts() {
   done
 }
 
+# == swarm/placement.sh
+
 # Prints the node ID in a service's constraints, or nothing.
 get_pinned_node() {
   local service="$1"
   get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
 }
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {
@@ -1068,6 +1224,8 @@ probe_service_existence() {
   fi
 }
 
+# == swarm/service.sh
+
 require_service_manager() { require_commands 'docker'; }
 
 # Keeps the service of a removed host from starting with its old data.
@@ -1079,12 +1237,75 @@ retire_service() {
   if is_listed "${service}" "${existing}"; then release_service "${service}" --replicas 0; fi
 }
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
+
+# == progress.sh
+# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
+# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+
+# Prints the state of the recovery in a directory: how it was given up, or else its stage.
+#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
+#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
+#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Only the recovery host has the file `source`.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}")
+  is_one_of "${state}" "$@"
+}
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -1115,7 +1336,7 @@ select_latest_run() {
 select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
 require_no_partial_rollback() {
-  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
+  if is_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
   fi
 }
@@ -1138,14 +1359,17 @@ get_host_of_recovery() {
   printf '%s\n' "${without_cluster%-*-*}"
 }
 
-# This also reads the directories that earlier releases left.
 is_unfinished_run() {
   local directory="$1"
-  if [[ ! -e "${directory}/before/etcd" || "${directory}" == *.undone* ]]; then return 1; fi
-  if [[ -e "${directory}/started" || -e "${directory}/superseded" ]]; then return 1; fi
-  if [[ ! -e "${directory}/cleared" ]]; then return 0; fi
-  if compgen -G "${directory}/*.done" >/dev/null; then return 1; fi
-  [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
+  local state
+  if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
+  state=$(get_recovery_state "${directory}")
+  if [[ "${state}" == 'cleared' ]]; then
+    # Earlier releases did not record that a host had rejoined.
+    [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
+  else
+    is_one_of "${state}" restored rolling-back
+  fi
 }
 
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
@@ -1185,6 +1409,13 @@ require_matching_incident() {
   fi
 }
 
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+
+# == share.sh
+# Backups may be on a network share, which the outage that took the servers can take too.
+
 # Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
 # path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
 is_responding() {
@@ -1193,6 +1424,15 @@ is_responding() {
   timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
   ((status != killed))
 } >/dev/null 2>&1
+
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# State in $RUN_DIR: pins
+# State in plan-recovery/, on disk or in etcd: new-swarm
+
+# == stack.sh
 
 # Prints NAME NODE_ID for each service of the stack that is pinned to a node.
 get_pins() {
@@ -1210,6 +1450,17 @@ record_pins() {
   if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_pins); fi # in a new Swarm, every node is new
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# Sets: DATABASES, KEY_ROOT, LAST_STATE
+# State in $RUN_DIR: failed-before
+# State in plan-recovery/, on disk or in etcd: removed
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
 
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
@@ -1248,7 +1499,10 @@ get_database_tasks() {
 }
 
 # Prints what earlier scripts recorded about a database, or an empty record:
-#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
+#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor.
+#                   One that is_postponed is back, and gets the rest of what it had when the new nodes are opened
+#   copied          the nodes that these scripts have added, and not yet completed and verified
+#   closed          the nodes that reject clients, until the update that opens them has succeeded
 #   voters          the etcd members at the last update, which are the only ones in patroni.yaml
 #   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded
@@ -1314,25 +1568,10 @@ die_unreadable() {
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
 
-# Turns the API's response into an update request. GET omits secrets and rounds 8589934592 bytes to 8.6GB,
-# which POST would reject or treat as a change, so both are taken from the stored spec on standard input.
+# Turns the API's response into an update request, with the help of the stored spec on standard input.
 build_update_request() {
   local database_file="$1"
-  jq -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}" '
-    def complete($stored):
-      if type == "object" and ($stored | type) == "object" then
-        ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .
-        | with_entries(.key as $key | .value |= complete($stored[$key]))
-      elif type == "array" and ($stored | type) == "array" then
-        [range(length) as $i | .[$i] | complete($stored[$i])]
-      elif type == "string" and ($stored | type) == "number" and endswith("B") then $stored | tostring
-      else . end;
-
-    input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
-    # These fields only apply when a node or a service is created.
-    | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
-    # Control Plane 0.7 created services without this field. Later versions require it.
-    | (.spec.services[]? | select(.connect_as == "").connect_as) = $user'
+  jq_build_update_request -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}"
 }
 
 # An update would wait forever for a host that is down, and would be rejected if a service has no user.
@@ -1340,12 +1579,8 @@ require_valid_update() {
   local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
   local directory down users
   directory=$(get_database_directory "${database}")
-  down=$(jq -nr --arg removed "${removed_hosts}" '
-    input as $request | input as $database | input as $hosts
-    | [($request.spec | .nodes, .services | .[]?.host_ids[]),
-      ($database | .instances, .service_instances | .[]?.host_id)]
-    | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
-    | unique | join(",")' "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
+  down=$(jq_list_unhealthy_hosts -nr --arg removed "${removed_hosts}" \
+    "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
   if [[ -n "${down}" ]]; then
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
       "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
@@ -1379,16 +1614,52 @@ run_api_task() {
   jq -r '.task.task_id // empty' "${response_file}"
 }
 
+# Waits for as long as the task makes progress. It is stalled after DEADLINE_TASK seconds without any.
 wait_for_task() {
   local subject="$1" path="$2" database="${3:-}"
   local period remedy="cancel it with GET ${path}/cancel"
   if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
-  if ! poll_until "${DEADLINE_TASK}" "${subject}" finished probe_task "${path}" "${SCRATCH}/task.json"; then
-    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
+  if ! follow_task "${subject}" "${path}" "${database}"; then
+    die 75 "timed out waiting for ${subject}: ${LAST_STATE}" \
       "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
   fi
   period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
   debug "The Control Plane ran ${subject} ${period}"
+}
+
+# Fails if the task stalls, and says why in LAST_STATE. A copy that never catches up with a busy source seems to make
+# progress, so it also fails after a day.
+follow_task() {
+  local subject="$1" path="$2" database="$3"
+  local started elapsed status sample progress='' progressed=0 next_report=5
+  started=$(get_uptime)
+  until status=$(probe_task "${path}" "${SCRATCH}/task.json") && [[ "${status}" == 'finished' ]]; do
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= next_report || elapsed - progressed >= DEADLINE_TASK)); then
+      if sample=$(get_task_progress "${path}" "${database}") && [[ "${sample}" != "${progress}" ]]; then
+        progress="${sample}" progressed="${elapsed}"
+      fi
+      LAST_STATE="${status}${progress:+, ${progress}}"
+      if ((elapsed - progressed >= 60)); then LAST_STATE+=", no progress for $((elapsed - progressed)) s"; fi
+      if ((elapsed - progressed >= DEADLINE_TASK || elapsed >= DEADLINE_TASK + 86400)); then return 1; fi
+      info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Prints the task's latest step, and how much each node that it copies has written. Fails if that could not be read.
+get_task_progress() {
+  local path="$1" database="$2"
+  local log directory copied='[]' keys='{}'
+  log=$(api_get "${path}/log?limit=100" 2>/dev/null) || return
+  if [[ -n "${database}" ]]; then
+    directory=$(get_database_directory "${database}")
+    copied=$(jq -c '.copied // []' "${directory}/record.json")
+  fi
+  if [[ "${copied}" != '[]' ]]; then keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return; fi
+  jq_describe_task_progress -nr --argjson copied "${copied}" <<<"${log} ${keys}" 2>/dev/null
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.
@@ -1418,17 +1689,7 @@ is_released() {
 # repository's endpoint or its path on the host.
 list_repositories() {
   local entry="$1"
-  jq -r --arg host "${HOST}" '.spec as $spec | $spec.nodes[] as $node
-    | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
-    | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
-    | (if .type | IN("posix", "cifs") | not then
-         "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
-       else (.base_path // "/") as $path
-         | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
-         | max_by(.destination_path | length)
-         | if . == null then $path else .host_path + $path[(.destination_path | length):] end
-       end) as $place
-    | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' <<<"${entry}"
+  jq_list_repositories -r --arg host "${HOST}" <<<"${entry}"
 }
 
 # Records the databases and instances that had already failed, so that they do not fail verification.
@@ -1439,6 +1700,9 @@ record_database_state() {
     || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   run mv -T -- "${file}.new" "${file}"
 }
+
+# == patroni.sh
+# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
 
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
@@ -1455,29 +1719,8 @@ get_keys_below() {
 
 get_hold_name() { echo plan-recovery-hold; }
 
-# What a node has received from each provider, as {PROVIDER: {...}}:
-#   lsn            the position in the provider's WAL. Spock 6 has renamed its column
-#   committed_at   the last commit according to spock.progress, which can miss the final second
-#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
-sql_progress() {
-  fill_sql "$@" <<'SQL'
-    WITH applied AS (
-      SELECT c.roident, max(c.timestamp) AS at
-      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-        generate_series(greatest(next - 100000, 3), next) AS id,
-        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-      WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
-    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
-      'lsn', greatest(coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn, o.remote_lsn)
-        - '0/0',
-      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text))
-    FROM spock.subscription s
-    JOIN spock.node n ON n.node_id = s.sub_origin
-    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
-    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
-    LEFT JOIN applied a ON a.roident = n.node_id
-SQL
-}
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
 
 remove_database_services() {
   local database="$1"
@@ -1517,11 +1760,7 @@ run_beside_instance() (
   local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
-    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
-      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
-        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
-      .ContainerSpec.Image') || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
   mapfile -t options <<<"${option_lines}"
 
   exec {lock}>"${SCRATCH}/${service}.lock"
@@ -1532,7 +1771,7 @@ run_beside_instance() (
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" || status=$?
+    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
 )
@@ -1544,31 +1783,134 @@ probe_service_task() {
   echo "${state%% *}"
 }
 
-# Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
-#   source_node   a survivor that has everything the others received from the lost nodes, or null
-#   findings      a sentence for each lost node on which the survivors differ or could not be compared
-jq_compare_progress() {
-  jq '
-    def names: map(.node) | join(", ");
-    def compare($lost):
-      map({node} + .progress[$lost]) | (map(.lsn) | max) as $highest
-      | map(select(.lsn == null)) as $unknown
-      # Sync events and transactions without replicated rows move the position too.
-      | [.[] | select(.lsn == $highest).last_applied | values] as $last_applied
-      | map(select(.lsn == $highest or IN(.last_applied; $last_applied[]))) as $complete
-      | if $unknown != [] then
-          {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
-        elif $complete != . then
-          (. - $complete) as $behind
-          | {incomplete: $behind, finding: (
-            "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
-            + ($behind | map("\(.node) is \($highest - .lsn) bytes of WAL behind (last commit \(.committed_at))")
-              | join("; ")))}
-        else empty end;
+# == build-update-request.jq
 
-    [compare($lost / "," | .[])] as $results
-    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}' "$@"
+# Reads the spec in etcd, and prints the API's description of that $database as an update request that changes nothing.
+# GET omits secrets and rounds 8589934592 bytes to 8.6GB, which POST would reject or treat as a change.
+jq_build_update_request() {
+  jq '
+    def complete($stored):
+      if type == "object" and ($stored | type) == "object" then
+        ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .
+        | with_entries(.key as $key | .value |= complete($stored[$key]))
+      elif type == "array" and ($stored | type) == "array" then
+        [range(length) as $i | .[$i] | complete($stored[$i])]
+      elif type == "string" and ($stored | type) == "number" and endswith("B") then $stored | tostring
+      else . end;
+
+    input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
+    # These fields only apply when a node or a service is created.
+    | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
+    # Control Plane 0.7 created services without this field. Later versions require it.
+    | (.spec.services[]? | select(.connect_as == "").connect_as) = $user' "$@"
 }
+
+# == describe-task-progress.jq
+
+# Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
+# the $copied nodes, which grows with the rows and indexes that arrive there. Only the names of resources are shown,
+# because other messages quote the command lines of pgBackRest.
+jq_describe_task_progress() {
+  jq '
+    (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
+    # Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
+    | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
+      "database.peer_catchup"))]
+    | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying
+    | [($entry | values | "\(.fields.resource_type // "last message") at \(.timestamp)"),
+      (select($is_copying) | $copied[] as $node
+        | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
+        | "\($node) has written \(. / 1000000 | floor) MB")]
+    | join(", ")' "$@"
+}
+
+# == list-repositories.jq
+
+# Reads a database, and prints a line for each repository of each node, as seen from $host. See list_repositories.
+jq_list_repositories() {
+  jq '
+    .spec as $spec | $spec.nodes[] as $node
+    | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
+    | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
+    | (if .type | IN("posix", "cifs") | not then
+         "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
+       else (.base_path // "/") as $path
+         | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
+         | max_by(.destination_path | length)
+         | if . == null then $path else .host_path + $path[(.destination_path | length):] end
+       end) as $place
+    | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' "$@"
+}
+
+# == list-unhealthy-hosts.jq
+
+# Reads an update request, its database and the host entries. Prints the hosts that the update needs and that are not
+# healthy, apart from the $removed ones.
+jq_list_unhealthy_hosts() {
+  jq '
+    input as $request | input as $database | input as $hosts
+    | [($request.spec | .nodes, .services | .[]?.host_ids[]),
+      ($database | .instances, .service_instances | .[]?.host_id)]
+    | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
+    | unique | join(",")' "$@"
+}
+
+# == progress.sql
+
+# What a node has received from each provider, as {PROVIDER: {...}}:
+#   slot           its slot on the provider
+#   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
+#                  it, so on a replica and after a crash it is too low until the next change arrives
+#   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
+#   committed_at   the last commit according to spock.progress, which can miss the final second
+#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
+#   received_until the same, or else a time by which it has received everything
+sql_progress() {
+  cat <<'SQL'
+    WITH applied AS (
+        SELECT c.roident, max(c.timestamp) AS at
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(greatest(next - 100000, 3), next) AS id,
+          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+        WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
+    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
+      'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
+      'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
+      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
+      'received_until', coalesce(extract(epoch FROM coalesce(a.at,
+        greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
+    FROM spock.subscription s
+    JOIN spock.node n ON n.node_id = s.sub_origin
+    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
+    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
+    LEFT JOIN applied a ON a.roident = n.node_id
+SQL
+}
+
+# == swarm/list-query-options.jq
+
+# Reads an instance's service, and prints the arguments for another one on the same node, with its networks, its
+# certificates and its image.
+jq_list_query_options() {
+  jq '
+    .[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image' "$@"
+}
+
+# ==== 12. Replacement =================================================================================================
+# Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
+# surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
+#
+# Sets: DELETIONS, ETCDCTL_ENDPOINTS, IS_UNANNOUNCED, JOBS, REMOVALS
+# State in $RUN_DIR: quorum-intact, specs, specs.new
+# State in plan-recovery/, on disk or in etcd: closed, repairs, restore, retired
+
+# == deletion.sh
+# Deletes a database that has lost every node. The API keeps its hosts until it is gone, but cannot delete it: that
+# would wait forever for them.
 
 has_node_outside() {
   local database="$1" hosts="$2"
@@ -1637,6 +1979,7 @@ delete_database() {
   edit_removal_record "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
   revoke_logins "${instances}"
+  show_closed_nodes "${database}" ''
   remove_database_services "${database}"
   forget_instance_resources "${database}"
   delete_database_entry "${database}"
@@ -1663,10 +2006,8 @@ forget_instance_resources() {
   local database="$1"
   local healthy stored
   healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
-  stored=$(get_stored_value "/resource_state/${database}" | jq -c --argjson healthy "${healthy}" '
-    .state.resources |= with_entries(
-      if .key | startswith("monitor.") then .value |= with_entries(select(IN(.value.attributes.host_id; $healthy[])))
-      else select(.key | test("[.](network|job|patroni_cluster)$")) end)')
+  stored=$(get_stored_value "/resource_state/${database}" \
+    | jq_keep_deletable_resources -c --argjson healthy "${healthy}")
   if [[ -z "${stored}" ]]; then return 0; fi
   # Irreversible: etcdctl put <key root>/resource_state/${database} (bypasses the API, to drop the lost instances)
   run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${stored}"
@@ -1680,6 +2021,10 @@ probe_database_state() {
     && jq -r --arg id "${database}" 'map(select(.id == $id) | .state // "unknown")[0] // "absent"' <<<"${databases}" \
     || echo unknown
 }
+
+# == intact-quorum.sh
+# Replaces a host of a cluster that has kept its quorum. Phases 1 to 4 are not needed then, but the later scripts
+# look for the announcement that phase 4 makes.
 
 # Like require_restored_cluster, but also accepts a cluster that this plan has not restored, and sets IS_UNANNOUNCED.
 require_cluster_with_quorum() {
@@ -1725,12 +2070,32 @@ announce_replacement() {
   local suffix
   suffix=$(openssl rand -hex 6)
   run mkdir -p -- "${RUN_DIR}"
-  set_marker superseded # There is nothing to roll back, and a later quorum loss begins a recovery of its own.
-  set_marker quorum-intact
+  set_marker quorum-intact # There is nothing to roll back, and a later quorum loss begins a recovery of its own.
   record_database_state
   # Change: etcdctl put plan-recovery ...
   run etcdctl_timed put plan-recovery "${RUN_DIR##*/}.${suffix}"
 }
+
+# == opening.sh
+# A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf. The second,
+# the opening, takes the rule out again and adds what had to wait:
+#   services   they cannot start while their node rejects them
+#   replicas   see back_up_before_replicas
+
+# triage.sh and watch.sh read this file, which needs no etcd.
+show_closed_nodes() {
+  local database="$1" nodes="$2"
+  if [[ -n "${nodes}" ]]; then
+    run mkdir -p -- plan-recovery/closed
+    run tee -- "plan-recovery/closed/${database}" <<<"${nodes}"
+  elif [[ -e "plan-recovery/closed/${database}" ]]; then
+    run rm -- "plan-recovery/closed/${database}"
+  fi
+}
+
+# == progress.sh
+# Finds out whether the surviving Spock nodes received the same transactions from a lost node. Spock does not
+# forward changes, so what only one survivor received never reaches the others.
 
 # Prints {node, progress} for each given node. The progress is null if the node could not be queried.
 get_survivor_progress() {
@@ -1755,11 +2120,8 @@ get_survivor_progress() {
 # Prints ready if every node in the request has a primary on one of the request's hosts.
 probe_primaries() {
   local database="$1" request_file="$2"
-  get_database "${database}" | jq -nr --slurpfile request "${request_file}" '
-    [input.instances[]? | select(.postgres.role == "primary")] as $primaries
-    | [$request[0].spec.nodes[] | . as {$name, $host_ids}
-      | select(any($primaries[]; .node_name == $name and IN(.host_id; $host_ids[])) | not).name]
-    | if . == [] then "ready" else "no primary on \(join(", "))" end' 2>/dev/null || echo unknown
+  get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null \
+    || echo unknown
 }
 
 # Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
@@ -1801,6 +2163,9 @@ require_equal_survivors() {
 missing rows from the most complete node with pgEdge ACE (table-diff, then table-repair)"
   fi
 }
+
+# == removal.sh
+# Removes a permanently lost host from its databases and from the cluster.
 
 # The API also removes a host that is running, so this is checked here: at first, and again before each removal.
 require_hosts_down() {
@@ -1989,26 +2354,28 @@ require_removable_host() {
 # Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
 build_removal_request() {
   local hosts="$1"
-  jq -c --arg hosts "${hosts}" '
-    (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts / "," | select(.host_ids != []))
-    | [.spec.nodes[].name] as $nodes
-    | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))'
+  jq_remove_hosts -c --arg hosts "${hosts}"
 }
 
-# Adds an entry to record.json for each host that is leaving. After a failed update the spec no longer lists them, so a
-# retry keeps the first entries.
+# Adds an entry to record.json for each host that is leaving.
 plan_removal_record() {
-  local directory="$1"
-  local hosts voters record
+  local database="$1"
+  local directory hosts voters record
+  directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
   voters=$(get_voters)
-  record=$(jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
-    input as {$spec} | input as {$instances} | input as {$source_node} | input | .voters = $voters / "\n"
-    | reduce ($spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))) as $host (.;
-      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node,
-        instances: [$instances[]? | select(.host_id == $host).id]})' \
-    "${directory}"/{request,database,comparison,record}.json)
+  get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
+  record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg voters "${voters}" \
+    "${directory}"/{with-ports,database,comparison,record}.json)
   echo "${record}" >"${directory}/record.json"
+}
+
+# Prints request.json with the ports that the Control Plane has chosen, which it forgets with their instances.
+get_request_with_ports() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  get_database_resources "${database}" | jq_keep_ports -nc "${directory}/request.json" -
 }
 
 # Saves every database's spec, without secrets, as it was before the first removal.
@@ -2018,7 +2385,8 @@ save_database_specs() {
   run mkdir -p -- "${RUN_DIR}/specs.new"
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")
-    run cp -- "${directory}/database.json" "${RUN_DIR}/specs.new/${database}"
+    jq_redact_spec "${directory}/database.json" >"${SCRATCH}/redacted.json"
+    run cp -- "${SCRATCH}/redacted.json" "${RUN_DIR}/specs.new/${database}"
   done
   run mv -T -- "${RUN_DIR}/specs.new" "${RUN_DIR}/specs"
 }
@@ -2051,7 +2419,7 @@ remove_database_hosts() {
   require_hosts_down "${others}"
   findings=$(jq -r '.findings[]' "${directory}/comparison.json")
   if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
-  plan_removal_record "${directory}"
+  plan_removal_record "${database}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
   update_database "${database}" removal "remove_host=${hosts//,/'&remove_host='}"
   edit_removal_record "${database}" 'del(.update)'
@@ -2147,6 +2515,10 @@ record_retirement() {
   run etcdctl_timed put "plan-recovery/retired/${host}" <<<yes
 }
 
+# == repositories.sh
+# pgBackRest keeps a node's backups in BASE_PATH/databases/DATABASE/REPOSITORY_ID/NODE, and refuses to share that place
+# with another Postgres cluster. So a rebuilt node gets a new repository id, and the old backups stay where they are.
+
 has_backup_repository() {
   local database="$1"
   local directory
@@ -2154,44 +2526,60 @@ has_backup_repository() {
   jq -e '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json" >/dev/null
 }
 
-# Refuses if the one repository that all nodes use is out of this host's reach. Only pgBackRest, which runs inside an
-# instance, can tell more, and only the database's own hosts need to reach it at all.
+# Refuses if all nodes use the same repositories, and each of them is out of this host's reach.
 require_reachable_repository() {
   local database="$1"
-  local directory request repositories place
+  local directory unreachable count places
   directory=$(get_database_directory "${database}")
-  request=$(<"${directory}/request.json")
-  if jq -e 'any(.. | objects; .custom_options)' <<<"${request}" >/dev/null; then return 0; fi # they can change the place
-  repositories=$(list_repositories "${request}")
-  place=$(jq -Rnr '[inputs | capture("^[^ ]+ 1 (?<is_local>[a-z]+) (?<place>.*)")]
-    | select(any(.is_local == "true")) | map(.place) | unique | select(length == 1)[0]' <<<"${repositories}")
-  if [[ "${place}" =~ ^//([^/:]+[.][^/:]+)(:[0-9]+)? ]]; then
-    is_listening "${BASH_REMATCH[1]}${BASH_REMATCH[2]:-:443}" 10 && return 0
-  elif [[ "${place}" == /[!/]* ]]; then
-    is_responding "${place}" && [[ -d "${place}/databases/${database}" ]] && return 0
-  else
-    return 0
-  fi
-  die 69 "${HOST} cannot reach the backups of database ${database} at ${place#//}" \
+  unreachable=$(list_unreachable_repositories "${database}" "${directory}/request.json")
+  count=$(jq '.spec as $spec | [$spec.nodes[] | (.backup_config // $spec.backup_config).repositories | length] | max' \
+    "${directory}/request.json")
+  if [[ -z "${unreachable}" ]] || (($(wc -l <<<"${unreachable}") < count)); then return 0; fi
+  places=$(cut -d ' ' -f 2- <<<"${unreachable}")
+  die 69 "${HOST} cannot reach the backups of database ${database} at ${places//$'\n'/ or }" \
     'mount that directory or correct the network, then run this script again'
 }
+
+# Prints the number and the place of each repository that all nodes use and this host cannot reach. Only pgBackRest,
+# which runs inside an instance, can tell more, and only the database's own hosts need to reach it at all.
+list_unreachable_repositories() {
+  local database="$1" request_file="$2"
+  local request places number place
+  request=$(<"${request_file}")
+  if jq -e 'any(.. | objects.custom_options // {} | keys[]; test("path|host|port|endpoint"))' <<<"${request}" >/dev/null; then
+    return 0 # these options change the place
+  fi
+  places=$(list_repositories "${request}" | jq_list_shared_repositories -Rnr)
+  while read -r number place; do
+    if [[ "${place}" =~ ^//([^/:]+[.][^/:]+)(:[0-9]+)? ]]; then
+      is_listening "${BASH_REMATCH[1]}${BASH_REMATCH[2]:-:443}" 10 || echo "${number} ${place#//}"
+    elif [[ "${place}" == /[!/]* ]]; then
+      is_responding "${place}" && [[ -d "${place}/databases/${database}" ]] || echo "${number} ${place}"
+    fi
+  done <<<"${places}"
+}
+
+# == restoration.sh
+# Creates a database that has lost every node again, from its pgBackRest repository. Only one node is restored, and
+# the others are then added from it: nodes that are restored separately do not hold the same rows.
 
 # Stores what the restoration needs in etcd, under plan-recovery/restore/DATABASE, until the database is back:
 #   request        the complete old spec
 #   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
 #   attempt        the id of the new repository in the last request, by which a rerun recognizes its database
+#   revised        the old spec with the versions and the repositories of that attempt
 request_restoration() {
   local database="$1"
-  local directory order
-  directory=$(get_database_directory "${database}")
-  order=$(get_database_tasks "${database}" | jq -c --slurpfile request "${directory}/request.json" '
-    [$request[0].spec | .backup_config as $inherited
-      | .nodes[] | select((.backup_config // $inherited).repositories[0]).name] as $candidates
-    | map(select(.type == "node_backup" and .status == "completed").node_name | select(IN($candidates[])))
-    | {request: $request[0], source_node: (last // $candidates[0])}') || die_unreadable "${database}"
+  local request tasks order
+  request=$(get_request_with_ports "${database}") || die_unreadable "${database}"
+  tasks=$(get_database_tasks "${database}") || die_unreadable "${database}"
+  order=$(jq_order_restoration -nc <<<"${request} ${tasks}")
   # Change: etcdctl put plan-recovery/restore/${database}
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
 }
+
+# == updates.sh
+# Updates databases through the API: several at a time, and each update only once.
 
 # Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
 start_job() {
@@ -2228,7 +2616,7 @@ wait_for_jobs() {
 }
 
 # Sends a request and waits for its task. An update can outlast the script, so the next run waits for the same one.
-# The kind is removal, addition or withdrawal. The note stays in the record until the caller deletes it.
+# The kind is removal, addition, withdrawal or opening. The note stays in the record until the caller deletes it.
 update_database() {
   local database="$1" kind="$2" query="$3"
   local directory task
@@ -2293,7 +2681,7 @@ note_update() {
 #   superseded           it failed, and somebody else has updated the database since
 get_noted_update() {
   local database="$1"
-  local directory note updates task released=false
+  local directory note updates task is_superseded released=false
   directory=$(get_database_directory "${database}")
   note=$(jq -c '.update // empty' "${directory}/record.json")
   if [[ -z "${note}" ]]; then return 0; fi
@@ -2302,14 +2690,10 @@ get_noted_update() {
   task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}")
   if [[ -z "${task}" ]]; then return 0; fi
   if is_released "${database}"; then released=true; fi
-  # shellcheck disable=SC2016  # jq variables
-  api_query "/v1/databases/${database}/tasks/${task}" -c --argjson note "${note}" --arg task "${task}" \
-    --argjson updates "${updates}" --argjson released "${released}" '
-    ($note.status // .status) as $status | $note + {$task, outcome: (
-      if $status == "completed" then "completed"
-      elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
-      elif any($updates[]; .status == "completed") then "superseded"
-      else "failed" end)}'
+  is_superseded=$(jq 'any(.status == "completed")' <<<"${updates}")
+  api_get "/v1/databases/${database}/tasks/${task}" \
+    | jq_judge_update -nc --argjson note "${note}" --arg task "${task}" \
+      --argjson is_superseded "${is_superseded}" --argjson released "${released}"
 }
 
 # Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.
@@ -2318,10 +2702,7 @@ find_update_to_resume() {
   local directory update
   directory=$(get_database_directory "${database}")
   update=$(get_noted_update "${database}") || die_unreadable "${database}"
-  jq -nr --argjson update "${update:-null}" --arg kind "${kind}" '
-    def placement: [.spec | .nodes, .services | .[]? | [.name // .service_id, (.host_ids | sort)]] | sort;
-    select((input | placement) == (input | placement))
-    | $update | select(.kind == $kind and IN(.outcome; "running", "completed")).task' \
+  jq_find_update_to_resume -nr --argjson update "${update:-null}" --arg kind "${kind}" \
     "${directory}/request.json" "${directory}/${kind}.json"
 }
 
@@ -2345,6 +2726,171 @@ release_database() {
   entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
   # Change: etcdctl put <key root>/databases/${database} (bypasses the API, to mark it as failed)
   run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
+}
+
+# == compare-progress.jq
+
+# Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
+#   source_node   a survivor that has everything the others received from the lost nodes, or null
+#   findings      a sentence for each lost node on which the survivors differ or could not be compared
+jq_compare_progress() {
+  jq '
+    def names: map(.node) | join(", ");
+    # Commit times are exact. Positions are not: sync events and transactions without replicated rows move them too.
+    def find_complete:
+      if all(.last_applied) then
+        (map(.last_applied | tonumber) | max) as $last | map(select(.last_applied | tonumber == $last))
+      else
+        (map(.lsn) | max) as $highest | [.[] | select(.lsn == $highest).last_applied | values] as $last
+        | map(select(.lsn == $highest or IN(.last_applied; $last[])))
+      end;
+    def compare($lost):
+      map({node} + .progress[$lost] | .lsn = ([.lsn, .recorded_lsn] | max))
+      | map(select(.lsn == null)) as $unknown | find_complete as $complete | ($complete | map(.lsn) | max) as $highest
+      | def distance: if .lsn < $highest then "\($highest - .lsn) bytes of WAL behind" else "behind" end;
+      if $unknown != [] then
+          {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
+        elif $complete != . then
+          (. - $complete) as $behind
+          | {incomplete: $behind, finding: (
+            "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
+            + ($behind | map("\(.node) is \(distance) (last commit \(.committed_at))")
+              | join("; ")))}
+        else empty end;
+
+    [compare($lost / "," | .[])] as $results
+    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}' "$@"
+}
+
+# == describe-primaries.jq
+
+# Reads a database. Prints ready, or the nodes of the $request that have no primary on one of its hosts.
+jq_describe_primaries() {
+  jq '
+    [input.instances[]? | select(.postgres.role == "primary")] as $primaries
+    | [$request[0].spec.nodes[] | . as {$name, $host_ids}
+      | select(any($primaries[]; .node_name == $name and IN(.host_id; $host_ids[])) | not).name]
+    | if . == [] then "ready" else "no primary on \(join(", "))" end' "$@"
+}
+
+# == find-update-to-resume.jq
+
+# Reads the current spec and a request. Prints the task of the noted $update if that has sent the same, and has not failed.
+jq_find_update_to_resume() {
+  jq '
+    def placement: [.spec | .nodes, .services | .[]? | [.name // .service_id, (.host_ids | sort)]] | sort;
+
+    select((input | placement) == (input | placement))
+    | $update | select(.kind == $kind and IN(.outcome; "running", "completed")).task' "$@"
+}
+
+# == judge-update.jq
+
+# Reads the task of an update, and prints the $note on that update with its outcome. See get_noted_update.
+jq_judge_update() {
+  jq '
+    input | ($note.status // .status) as $status | $note + {$task, outcome: (
+      if $status == "completed" then "completed"
+      elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
+      elif $is_superseded then "superseded"
+      else "failed" end)}' "$@"
+}
+
+# == keep-deletable-resources.jq
+
+# Reads a database's resource state. Keeps its network, its jobs, its Patroni clusters and the monitors on the hosts in
+# $healthy.
+jq_keep_deletable_resources() {
+  jq '
+    .state.resources |= with_entries(
+      if .key | startswith("monitor.") then .value |= with_entries(select(IN(.value.attributes.host_id; $healthy[])))
+      else select(.key | test("[.](network|job|patroni_cluster)$")) end)' "$@"
+}
+
+# == keep-ports.jq
+
+# Reads a request and the database's resources. Replaces each port 0, which means any free port, with the one in use.
+# A spec has one port for all instances of a node or a service, so that of the first host is taken.
+jq_keep_ports() {
+  jq '
+    input as $request | input as $resources | $request
+    | .spec.nodes |= map(. as $node
+      | first($resources["database.instance"][]?.spec
+        | select(($node.port // $request.spec.port) == 0 and .node_name == $node.name and .host_id == $node.host_ids[0])
+        | select(.port > 0) | $node + {port}) // $node)
+    | (.spec.services | arrays) |= map(. as $service
+      | first($resources["swarm.service_instance_spec"][]?
+        | select($service.port == 0 and .service_spec.service_id == $service.service_id)
+        | select(.host_id == $service.host_ids[0] and .port > 0) | $service + {port}) // $service)' "$@"
+}
+
+# == list-shared-repositories.jq
+
+# Reads the lines of list_repositories. Prints the number and the place of each repository that this host uses, and that
+# is in the same place for all nodes.
+jq_list_shared_repositories() {
+  jq '
+    [inputs | capture("^[^ ]+ (?<number>[0-9]+) (?<is_local>[a-z]+) (?<place>.*)")]
+    | group_by(.number)[]
+    | select(any(.is_local == "true") and (map(.place) | unique | length == 1))
+    | "\(.[0].number) \(.[0].place)"' "$@"
+}
+
+# == order-restoration.jq
+
+# Reads a database's request and its tasks. Prints the request, and the node with the latest backup, or else the first
+# node that has a repository.
+jq_order_restoration() {
+  jq '
+    input as $request
+    | [$request.spec | .backup_config as $inherited
+      | .nodes[] | select((.backup_config // $inherited).repositories[0]).name] as $candidates
+    | input | map(select(.type == "node_backup" and .status == "completed").node_name | select(IN($candidates[])))
+    | {$request, source_node: (last // $candidates[0])}' "$@"
+}
+
+# == record-removed-hosts.jq
+
+# Reads a database's request, its description, the comparison of its survivors and its removal record. Prints the record
+# with an entry for each of $hosts. After a failed update the spec no longer lists them, so a retry keeps the first entries.
+jq_record_removed_hosts() {
+  jq '
+    input as {$spec} | input as {$instances} | input as {$source_node} | input | .voters = $voters / "\n"
+    | reduce ([$spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))] | unique[]) as $host (.;
+      # The spec lacks what a host was still waiting to get back.
+      ((.hosts[$host] | select(.is_postponed)) // $spec) as {$nodes, $services}
+      | .hosts[$host] = {$nodes, $services, $source_node, instances: [$instances[]? | select(.host_id == $host).id]})
+    # A postponed replica may have lost its node now, so its addition starts over.
+    | del(.hosts[].is_postponed)' "$@"
+}
+
+# == redact-spec.jq
+
+# Hides the secrets that the API returns as they are, because they are in free-form fields of a database's spec.
+jq_redact_spec() {
+  jq '
+    def is_secret: test("passw|passphrase|[-_]pass$|secret|token|[-_]key$|://[^/ ]*@"; "i");
+    def is_harmless_option:
+      test("^(repo[0-9]+-)?(path|cipher-type|retention-.*|bundle|block|s3-uri-style|storage-port)$");
+    def hide(condition): with_entries(if condition then .value = "REDACTED" else . end);
+
+    .spec |= walk(if type != "object" then . else
+      (.custom_options, .restore_options | objects) |= hide(.key | is_harmless_option | not)
+      | (.scripts | objects) |= map_values(map("REDACTED"))
+      | (.pg_hba_conf | arrays) |= map(if test("(passwd|secrets?)=") then "REDACTED" else . end)
+      | (.postgresql_conf | objects) |= hide(.key != "password_encryption" and (.value | tostring | is_secret))
+      | hide(.key != "password_encryption" and (.key | is_secret))
+    end)' "$@"
+}
+
+# == remove-hosts.jq
+
+# Reads an update request, and removes $hosts from it. A service must not name a node that goes with them.
+jq_remove_hosts() {
+  jq '
+    (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts / "," | select(.host_ids != []))
+    | [.spec.nodes[].name] as $nodes
+    | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))' "$@"
 }
 
 # ---- runtime: the same in every script
@@ -2457,6 +3003,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -2480,7 +3027,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

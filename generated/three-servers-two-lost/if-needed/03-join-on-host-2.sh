@@ -5,6 +5,7 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
 # For a new machine, or a host that was removed with if-needed/01-remove-host-2-on-host-1.sh. Any old data is set aside, not deleted.
+# Cannot be undone: docker node demote <old node>; docker node rm --force <old node>; on rarer paths, the changes that its header marks with "!".
 #
 # Options:
 #   --apply   make the changes
@@ -17,38 +18,38 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   join_swarm:
-#    1435   docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]
-#    1030 ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]
-#    1417   POST http://docker/swarm/join  (on Docker's socket)
+#       docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]  @resign_as_manager:10
+#     ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]  @leave_swarm:2
+#       POST http://docker/swarm/join  (on Docker's socket)  @join_swarm:15
 #   pin_service_here:
-#    1053   docker service update ... --constraint-add node.id==<node> control-plane_host-2
-#    1056 ! docker node demote <old node>
-#    1058 ! docker node rm --force <old node>
+#       docker service update ... --constraint-add node.id==<node> control-plane_host-2  @pin_service:14
+#     ! docker node demote <old node>  @pin_service:17
+#     ! docker node rm --force <old node>  @pin_service:19
 #   stop_service:
-#    1169   docker service scale control-plane_host-2=0
-#    1191   docker kill <container>  (of control-plane_host-2)
+#       docker service scale control-plane_host-2=0  @stop_service:3
+#       docker kill <container>  (of control-plane_host-2)  @kill_containers:5
 #   clear_server:
-#     832   etcdctl member remove <learner>  [rarely, if a failed join has left a learner]
-#     250   mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)
+#       etcdctl member remove <learner>  [rarely, if a failed join has left a learner]  @remove_stale_learner:7
+#       mv {etcd,certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
 #   set_old_instances_aside:  [rarely, if a removed host joins with its old disk]
-#    1599   mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...
+#       mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...  @set_old_instances_aside:12
 #   apply_new_address:  [rarely, if this host has moved]
-#    1011   docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2
+#       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2  @set_service_address:10
 #   start_service:
-#    1197   docker service update --replicas 1 ... control-plane_host-2
+#       docker service update --replicas 1 ... control-plane_host-2  @start_service:2
 #   join_cluster:
-#    1555   POST <the API of the joining host>/v1/cluster/join
+#       POST <the API of the joining host>/v1/cluster/join  @join_cluster:10
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -64,6 +65,7 @@ declare PEER_URL='https://192.168.104.2:2380'
 readonly UNDO_SCRIPT='undo/undo-on-host-2.sh'
 declare NEXT='07-verify-on-host-1.sh, on host-1 (192.168.104.1)'
 readonly REJOIN_ADVICE='run on host-1: bash recover.sh --gone host-2; then on host-2: bash recover.sh'
+readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
 declare RECOVERY_API='http://192.168.104.1:3000'
@@ -91,7 +93,6 @@ declare -A PEER_URL_OF=(
   ['host-3']='https://192.168.104.3:2380'
 )
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -100,6 +101,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--swarm-token-file']='FILE'
 )
+readonly IRREVERSIBLE='docker node demote <old node>; docker node rm --force <old node>; on rarer paths, the changes that its header marks with "!".'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -187,10 +189,27 @@ verify_join() {
 
 # ---- functions
 
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
+
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
 }
 
 # Data is set aside by renaming, which is atomic only within one writable file system.
@@ -236,23 +255,7 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
-set_aside() {
-  local name target attempt
-  for name in "$@"; do
-    if [[ ! -e "${name}" ]]; then continue; fi
-    target="${RUN_DIR}/before" attempt=0
-    while [[ -e "${target}/${name}" ]]; do
-      attempt=$((attempt + 1))
-      target="${RUN_DIR}/attempt-${attempt}"
-    done
-    run mkdir -p -- "${target}"
-    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
-    run mv -T -- "${name}" "${target}/${name}"
-  done
-}
-
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+# == lists.sh
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -271,6 +274,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -302,12 +307,22 @@ has_address() {
   return 1
 }
 
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+}
+
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
+
+# == options.sh
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
@@ -352,6 +367,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -365,7 +382,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -388,6 +407,30 @@ die() {
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
 }
+
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -436,6 +479,8 @@ die_waiting() {
   local limit="$1" subject="$2"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -506,6 +551,30 @@ require_base_tools() {
   fi
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -530,7 +599,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -549,6 +618,13 @@ fill_in_variables() {
   done
   printf '%s\n' "${filled}"
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -654,9 +730,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -670,6 +746,55 @@ replace_former_addresses() {
   done
   sed -E "${program}"
 }
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_ENTRIES, REGISTERED_HOSTS
+
+# == api.sh
 
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
@@ -786,6 +911,8 @@ require_api_certificates() {
   done
 }
 
+# == etcd-client.sh
+
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -842,6 +969,8 @@ report_fault_tolerance() {
   fi
 }
 
+# == members.sh
+
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
   local seconds="$1"
@@ -856,6 +985,15 @@ get_known_voters() {
         | select(length > 0) | join(",")' 2>/dev/null
 }
 
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == credentials.sh
+
 # The password goes into the environment, because any user can read a command line.
 load_credentials() {
   local directory="$1"
@@ -868,16 +1006,26 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -895,6 +1043,8 @@ require_machine_id() {
 record_machine_id() {
   if [[ -n "${MACHINE_ID}" ]]; then run write_file plan-recovery/machine-id </etc/machine-id; fi
 }
+
+# == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -956,13 +1106,15 @@ get_service_spec() {
   docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
-# Prints nothing unless the service is held.
+# == swarm/gate.sh
+
+# Prints nothing unless the service is gated.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
 }
 
-# Updates a service with the given options, and removes its hold if it has one.
+# Updates a service with the given options, and removes its gate if it has one.
 release_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
@@ -984,6 +1136,9 @@ release_service() {
   run docker_retry service update "${changes[@]}" --detach "${service}"
 }
 
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
 # Reads paths inside a container, and prints where its mounts put them on this host.
 map_container_paths() {
   local mounts="$1"
@@ -992,6 +1147,8 @@ map_container_paths() {
     | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
 }
 
+# == swarm/new-address.sh
+
 apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
 
 # The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
@@ -999,13 +1156,8 @@ set_service_address() {
   local host="$1" service="$2"
   local settings setting
   local -a changes=()
-  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' \
-    | jq -Rnr --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}" '
-      ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
-        | from_entries) as $old
-      | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
-      | .PGEDGE_PEER_ADDRESSES //= [$address]
-      | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"')
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' | jq_readdress_environment -Rnr \
+    --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}")
   if [[ -z "${settings}" ]]; then return 0; fi
   for setting in ${settings}; do changes+=(--env-add "${setting}"); done
   # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
@@ -1023,13 +1175,15 @@ has_stale_swarm_address() {
       || return 1
     if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
   fi
-  is_ip_address "${address}" && ! has_address "${address}"
+  is_ip_address "${address}" && ! is_own_address "${address}"
 } 2>/dev/null
 
 leave_swarm() {
   # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
   run docker_retry swarm leave --force
 }
+
+# == swarm/placement.sh
 
 # Prints the node ID in a service's constraints, or nothing.
 get_pinned_node() {
@@ -1059,6 +1213,10 @@ pin_service() {
     run docker_once node rm --force "${old_node}" || true
   fi
 }
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {
@@ -1100,6 +1258,8 @@ probe_service_existence() {
     echo "${if_absent}"
   fi
 }
+
+# == swarm/service.sh
 
 require_service_manager() { require_commands 'docker'; }
 
@@ -1193,16 +1353,95 @@ kill_containers() {
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
 }
 
-# An earlier recovery may have left a hold on it.
+# An earlier recovery may have left a gate on it.
 # Change: docker service update --replicas 1 ... ${SERVICE}
 start_service() { release_service "${SERVICE}" --replicas 1; }
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
+# == swarm/readdress-environment.jq
+
+# Reads a Control Plane's NAME=VALUE lines, and prints those that change when it moves from $former to $address.
+jq_readdress_environment() {
+  jq '
+    ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+      | from_entries) as $old
+    | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+    | .PGEDGE_PEER_ADDRESSES //= [$address]
+    | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, id
+# State in plan-recovery/, on disk or in etcd: joined
+
+# == progress.sh
+# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
+# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+
+# Prints the state of the recovery in a directory: how it was given up, or else its stage.
+#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
+#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
+#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Only the recovery host has the file `source`.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}")
+  is_one_of "${state}" "$@"
+}
+
+is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -1213,8 +1452,6 @@ set_marker() {
   run touch -- "${RUN_DIR}/${name}"
   run sync -- "${RUN_DIR}"
 }
-
-is_abandoned() { has_marker undone || has_marker superseded; }
 
 exit_already_done() {
   info "Already done. Next: ${NEXT}"
@@ -1235,7 +1472,7 @@ select_latest_run() {
 select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
 require_no_partial_rollback() {
-  if has_marker undone && ! has_marker "${UNDO_SCRIPT##*/}.done" && ! has_marker superseded; then
+  if is_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
   fi
 }
@@ -1277,6 +1514,75 @@ open_gate() {
 }
 
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+
+# == set-aside.sh
+# A recovery deletes no data. What it replaces goes to RUN_DIR/before, from where a rollback puts it back.
+
+# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
+    run mv -T -- "${name}" "${target}/${name}"
+  done
+}
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# == files.sh
+# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
+# host's archive.
+
+# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
+# snapshots and archives of earlier releases have none.
+get_recorded() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# == share.sh
+# Backups may be on a network share, which the outage that took the servers can take too.
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+# == version.sh
+# The Control Plane's version. A newer release migrates the data in etcd for good, and an older one cannot read it.
 
 # Prints the version of the Control Plane at an API URL, or "unknown".
 get_api_version() {
@@ -1321,6 +1627,15 @@ require_joinable_version() {
   require_compatible_version "${url}" "${actual}" "${RECOVERY_HOST}" "${expected}"
 }
 
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# Sets: DOCKER_INFO, SWARM_MANAGER, SWARM_MEMBERSHIP, SWARM_NODE, SWARM_SETTINGS, SWARM_TOKEN
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == membership.sh
+
 # Finds out whether this machine is in the recovery host's Swarm, and sets SWARM_MEMBERSHIP to member, foreign or
 # none. If it has to join, this also reads the join token for the given role.
 assess_swarm_membership() {
@@ -1345,6 +1660,7 @@ assess_swarm_membership() {
 probe_swarm_membership() {
   local node_state manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
+  printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm, because asking can take 20 s
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   manager=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
   known_managers=$(get_docker_info '.Swarm.RemoteManagers[]?.NodeID')
@@ -1368,17 +1684,19 @@ is_only_manager() {
 }
 
 has_foreign_swarm_certificate() {
-  local docker_root own_id remote_id
+  local docker_root own_id port remote_id
   docker_root=$(get_docker_info .DockerRootDir)
   own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
-  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER}" </dev/null | get_swarm_id) || true
+  port=$(get_swarm_settings | jq '.managerPort // 2377')
+  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER%:*}:${port}" </dev/null | get_swarm_id) \
+    || true
   [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
 } 2>/dev/null
 
 get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# Given Docker's whole join command, it also takes SWARM_MANAGER from it: the Swarm may use another network than etcd.
+# Given Docker's whole join command, it also takes SWARM_MANAGER from it: the Swarm may use another network or port.
 require_swarm_token() {
   local role="$1"
   local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
@@ -1397,18 +1715,18 @@ require_swarm_token() {
       "${how}; then add --swarm-token-file FILE here, or - to paste it"
   fi
   SWARM_TOKEN="${BASH_REMATCH[1]}"
-  SWARM_MANAGER="${BASH_REMATCH[3]:-${RECOVERY_MANAGER}}"
+  SWARM_MANAGER="${BASH_REMATCH[3]}"
 }
 
 # This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
 join_swarm() {
-  local address='' # Docker then advertises the address from which it reaches the manager
-  if [[ "${SWARM_MANAGER}" == "${RECOVERY_MANAGER}" ]]; then
-    address=$(get_advertise_address)
+  local error
+  DOCKER_INFO=$(<"${SCRATCH}/docker-info")
+  load_swarm_settings
+  if [[ -z "${SWARM_MANAGER}" ]]; then
+    SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
   fi
-  jq -R --arg own "${address}" --arg remote "${SWARM_MANAGER}" \
-    '{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: $own, RemoteAddrs: [$remote], JoinToken: .}' \
-    <<<"${SWARM_TOKEN}" >"${SCRATCH}/swarm-join"
+  build_join_request >"${SCRATCH}/swarm-join"
   # Rarely: this machine is in another Swarm, or has moved
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
     resign_as_manager
@@ -1417,10 +1735,28 @@ join_swarm() {
   # Change: POST http://docker/swarm/join (on Docker's socket)
   run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
-  if [[ -s "${SCRATCH}/output" ]]; then
-    die 75 "could not join the Swarm at ${SWARM_MANAGER}: $(<"${SCRATCH}/output")" \
-      'check the token and ports 2377 and 7946, or run docker swarm join yourself; then run this script again'
+  error=$(<"${SCRATCH}/output")
+  if [[ -z "${error}" ]]; then return; fi
+  # Docker reports an error after 20 s, but keeps trying. After a refusal, it is in no Swarm.
+  poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
+  if [[ "${LAST_STATE}" != member* ]]; then
+    die 75 "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
+      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again"
   fi
+}
+
+# A new machine listens on the same port as the manager.
+build_join_request() {
+  local address='' listen_address port data_path_address
+  # Without an address, Docker advertises the one from which it reaches the manager.
+  if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
+  port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
+  listen_address=$(get_kept_address listenAddress)
+  listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
+  data_path_address=$(get_kept_address dataPathAddress)
+  jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
+    --arg remote "${SWARM_MANAGER}" '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data,
+      RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
 }
 
 # A machine that has moved may have become a manager next to the recovery host again, and its quorum would miss it.
@@ -1471,6 +1807,8 @@ probe_recovery_node() {
   docker_once node inspect "${node}" | jq -ner 'input[0].Status.State | strings' || echo unknown
 } 2>/dev/null
 
+# == revival.sh
+
 # Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
 # address from which it reaches a server.
 get_advertise_address() {
@@ -1481,13 +1819,74 @@ get_advertise_address() {
       if [[ "${address}" == "${ADDRESS}" ]]; then
         echo "${ip_address}"
       else
-        ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+        get_source_address "${ip_address}"
       fi
       return
     done
   done
   die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
 }
+
+# Prints the address from which this machine reaches another.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == settings.sh
+# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+
+# Prints the settings that Docker knows now, as JSON.
+get_swarm_settings() {
+  local docker_root state
+  docker_root=$(get_docker_info .DockerRootDir)
+  state=$(jq -c objects "${docker_root}/swarm/docker-state.json" 2>/dev/null) || state=''
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# Sets SWARM_SETTINGS. From the least to the most trusted, they come from this host's newest archive, the backup that is
+# being restored, the Swarm that this recovery has left, and Docker.
+load_swarm_settings() {
+  SWARM_SETTINGS=$(
+    {
+      get_archived_swarm_settings
+      get_recorded .swarm
+      cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings" 2>/dev/null || true
+      get_swarm_settings
+    } | jq -sc add
+  )
+}
+
+get_archived_swarm_settings() {
+  local archive
+  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  archive=$(list_archives | sed -n 1p)
+  if [[ -z "${archive}" ]]; then return 0; fi
+  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
+} 2>/dev/null
+
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# Prints one of the addresses in the settings, unless it belongs to a lost machine or a former network.
+get_kept_address() {
+  local name="$1"
+  local address
+  address=$(get_swarm_setting ".${name}")
+  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
+    echo "${address}"
+  fi
+}
+
+join_host_port() {
+  local address="$1" port="$2"
+  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
+}
+
+# == stack-checks.sh
+# Whether a new Swarm could run this host's Control Plane from a stack file. Phase 1 and the rehearsal both ask this.
 
 has_image() {
   local image="$1"
@@ -1500,6 +1899,44 @@ is_in_registry() {
   http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
 }
 
+# == swarm-settings.jq
+
+# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
+# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+jq_swarm_settings() {
+  jq '
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+
+# == relocation.sh
+# What a host needs when it, or the recovery host, has a new address.
+
 # Another host may have moved to this address, or have been added at it.
 require_free_address() {
   local owner
@@ -1511,11 +1948,19 @@ require_free_address() {
   fi
 }
 
+# ==== 12. Replacement =================================================================================================
+# Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
+# surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
+#
+# State in $RUN_DIR: cleared
+
+# == join.sh
+
 # Sets RUN_DIR on a host that cannot log in to ask which recovery this is: an unfinished attempt, or a new one.
 select_run_to_join() {
   select_latest_run
   require_no_partial_rollback
-  if is_abandoned || compgen -G "${RUN_DIR}/*.done" >/dev/null; then select_next_run; fi
+  if is_abandoned || is_in_state rejoined; then select_next_run; fi
 }
 
 # Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
@@ -1574,6 +2019,10 @@ report_split_brain() {
   info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
 }
 
+# == old-instances.sh
+# A removed host's instances belong to nodes that have been dropped. The Control Plane would start a node that is added
+# again on whatever it finds in the same directory, instead of copying it.
+
 require_movable_instances() {
   local directories directory
   directories=$(list_instance_directories)
@@ -1603,6 +2052,8 @@ set_old_instances_aside() {
     forget_old_instance "${directory##*/}"
   done
 }
+
+# == swarm/old-instances.sh
 
 list_instance_directories() {
   local directory
@@ -1740,6 +2191,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -1763,7 +2215,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

@@ -21,40 +21,50 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#     963   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#     965   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
 #   promote_held_nodes:
-#    1032   etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]
-#    1034   etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]
-#    1037   etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]
-#    1039   etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]
-#     993   docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]
-#    1019   docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)
-#    1422   etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]
-#    1424   mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]
-#    1366   etcdctl user grant-role instance-<instance> ...
-#    1368   etcdctl del plan-recovery/quarantine/<instance>
-#     963   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#     965   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    1221   etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]
-#    1069   etcdctl del plan-recovery/holds/<node>
-#    1301   etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]
-#    1303   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]
-#    1006   docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]
-#    1301   etcdctl put plan-recovery/quarantine/<instance> ...
-#    1303   etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)
-#    1056 ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)
+#       etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]  @hold_node:9
+#       etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]  @hold_node:11
+#       etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]  @hold_node:14
+#       etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]  @hold_node:16
+#       docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]  @scale_instance:5
+#       docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)  @read_wal:10
+#       etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]  @note_missing_rows:4
+#       mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]  @set_aside_instance:12
+#       etcdctl user grant-role instance-<instance> ...  @readmit_instances:19
+#       etcdctl del plan-recovery/quarantine/<instance>  @readmit_instances:21
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]  @settle_hold:8
+#       etcdctl del plan-recovery/holds/<node>  @forget_hold:3
+#       etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]  @quarantine_instance:9
+#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]  @quarantine_instance:11
+#       docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]  @restart_instance:5
+#       psql SELECT pg_copy_logical_replication_slot(...)  (renames each Spock slot to plan_recovery_<subscriber>)  [if the database has other nodes]  @park_slots:9
+#       etcdctl del plan-recovery/promotions/<node>  @save_promotion:4
+#       etcdctl put plan-recovery/promotions/<node>  @save_promotion:7
+#       psql ALTER SYSTEM ... default_transaction_read_only  (on, until the new primary has its slots)  [rarely, if the replica has no copy of a slot yet]  @set_read_only:6
+#       etcdctl put plan-recovery/repairs/<instance> ...  @note_missing_rows:4
+#       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:9
+#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:11
+#     ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)  @hand_over_leader_key:6
+#       psql SELECT pg_create_logical_replication_slot(...)  [rarely, if the replica has no copy of a slot yet]  @open_promoted_node:15
+#       psql SELECT pg_current_xact_id()  (an empty transaction)  @move_subscription:8
+#     ! psql SELECT pg_replication_origin_advance(...)  (to the last commit that the subscriber shares with the new primary)  @move_subscription:13
+#       psql SELECT pg_copy_logical_replication_slot(...)  (gives a subscriber its slot back)  @resume_subscriber:16
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  @catch_up:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -63,6 +73,7 @@ readonly HOST='host-3'
 declare ADDRESS='192.168.104.3'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
+declare API_URL='http://192.168.104.3:3000'
 declare NEXT='continue with bash recover.sh'
 readonly RECOVERY_HOST='host-1'
 declare RECOVERY_API='http://192.168.104.1:3000'
@@ -75,7 +86,6 @@ readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly GONE_HOSTS=''
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE='a promoted instance accepts writes. Commits that only another one has can then only be copied by hand.'
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -85,6 +95,7 @@ readonly -A OPTION_SYNTAX=(
   ['--promote']='NAME,NAME'
   ['--also']='HOST,HOST'
 )
+readonly IRREVERSIBLE='a promoted instance accepts writes. Commits that only another one has can then only be copied by hand.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -128,8 +139,12 @@ preview_promotions() {
   for scope in ${scopes}; do
     verdict=$(assess_hold "${scope}")
     if jq -e '.outcome != "released"' <<<"${verdict}" >/dev/null; then report_hold "${verdict}"; fi
-    if jq -e '.outcome | IN("absent", "diverged")' <<<"${verdict}" >/dev/null; then HELD_NODES+=("${scope}"); fi
+    if jq -e '.outcome | IN("absent", "diverged", "paused")' <<<"${verdict}" >/dev/null; then HELD_NODES+=("${scope}"); fi
+    if jq -e '.outcome == "lost"' <<<"${verdict}" >/dev/null; then
+      work=$(grep -vxF -- "${scope}" <<<"${work}") || true
+    fi
   done
+  if [[ -z "${work}" ]]; then exit_already_done; fi
   if [[ "${HELD_NODES[*]}" == "${work//$'\n'/ }" ]]; then require_no_held_nodes; fi
 }
 
@@ -146,6 +161,14 @@ require_no_held_nodes() {
 
 # ---- functions
 
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
+
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -160,6 +183,8 @@ write_file() {
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
 }
+
+# == lists.sh
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -178,6 +203,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -224,6 +251,8 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+# == options.sh
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -267,6 +296,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -280,7 +311,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -303,6 +336,44 @@ die() {
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
 }
+
+# == sql.sh
+
+# Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
+fill_sql() {
+  local sql variable value quote="'"
+  IFS= read -rd '' sql || true
+  for variable in "$@"; do
+    value="${variable#*=}"
+    value="${value//"${quote}"/"${quote}${quote}"}"
+    sql="${sql//":${quote}${variable%%=*}${quote}"/"${quote}${value}${quote}"}"
+  done
+  printf '%s' "${sql}"
+}
+
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -366,6 +437,8 @@ is_before() {
   now=$(get_uptime)
   ((now < deadline))
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -436,6 +509,30 @@ require_base_tools() {
   fi
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -460,7 +557,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -479,6 +576,13 @@ fill_in_variables() {
   done
   printf '%s\n' "${filled}"
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -581,9 +685,9 @@ has_moved() {
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -597,6 +701,53 @@ replace_former_addresses() {
   done
   sed -E "${program}"
 }
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+
+# == api.sh
 
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
@@ -630,6 +781,8 @@ is_registered() {
   is_listed "${host}" "${REGISTERED_HOSTS}"
 }
 
+# == etcd-client.sh
+
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -657,6 +810,15 @@ get_stored_value() {
   root="${KEY_ROOT-$(get_key_root)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == credentials.sh
 
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
@@ -689,16 +851,26 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -712,6 +884,8 @@ require_machine_id() {
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
+
+# == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -742,6 +916,10 @@ docker_retry() {
 
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {
@@ -784,11 +962,32 @@ probe_service_existence() {
   fi
 }
 
+# == swarm/service.sh
+
 require_service_manager() { require_commands 'docker'; }
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
 exit_already_done() {
   info "Already done. Next: ${NEXT}"
   exit 0
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
+get_database() {
+  local database="$1"
+  api_query "/v1/databases/${database}" -c 'select(.spec)'
 }
 
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
@@ -803,6 +1002,33 @@ die_unreadable() {
   local database="$1"
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
+
+# == baseline.sh
+# Compares the nodes of a database with what they were. Replication sets and sequences belong to each node, and are lost
+# with its disk, so every backup records them in etcd as the database's baseline.
+
+# Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
+get_profiles() {
+  local database="$1" database_file="$2"
+  local name instances instance sql database_resources
+  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
+  database_resources=$(get_database_resources "${database}") || return
+  name=$(jq -r .spec.database_name "${database_file}")
+  instances=$(jq -r '.instances[]?.id' "${database_file}")
+  sql=$(sql_node_profile)
+  ( # so that it waits for no other job
+    for instance in ${instances}; do
+      ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/profile.${instance}" &
+    done
+    wait
+  )
+  for instance in ${instances}; do
+    jq -c --arg instance "${instance}" 'values | {(.node): (. + {$instance})}' "${SCRATCH}/profile.${instance}"
+  done | jq -sc 'add // {}'
+}
+
+# == patroni.sh
+# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
 
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
@@ -831,23 +1057,15 @@ get_keys_below() {
 #   leader      the name in Patroni's leader key, or null
 #   timeline    the highest that Patroni knows of
 #   position    the last WAL position that a primary published
+#   is_paused, is_strictly_synchronous   Patroni's settings
+#   synchronous   with synchronous_mode, the instances that have every acknowledged commit
 #   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
 get_replicated_nodes() {
   local instances keys hold
   hold=$(get_hold_name)
   instances=$(get_instances) || return
   keys=$(get_keys_below /patroni/) || return
-  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
-    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
-      | {$scope, $id, timeline: .value.timeline?}] as $members
-    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
-      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
-    | ($members | map(select(.scope == $scope))) as $registered
-    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
-      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
-      position: ($keys["\($scope)/status"].optime? // null),
-      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
-    <<<"${instances} ${keys}"
+  jq_list_replicated_nodes -nc --arg hold "${hold}" <<<"${instances} ${keys}"
 }
 
 # Prints the directory that holds an instance's pgdata/ on its host.
@@ -858,43 +1076,15 @@ get_instance_directory() {
 
 get_hold_name() { echo plan-recovery-hold; }
 
-# Prints SQL that returns the state of an instance:
-#   is_primary, timeline, position   where it is in its WAL
-#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
-#   is_replaying it has WAL left to apply, so it may hold more than it shows
-#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
-#   replicas     the instances that stream from it
-get_state_query() {
-  echo "WITH xids AS (
-      SELECT n, (n % 4294967296)::text AS id
-      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-        generate_series(next - 100000, next - 1) AS n
-      WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
-    commits AS (
-      SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
-    latest AS (
-      (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
-    SELECT jsonb_build_object(
-      'is_primary', NOT pg_is_in_recovery(),
-      'timeline', timeline,
-      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
-      'history', encode(sha256(pg_read_binary_file(
-        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
-      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
-        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
-      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
-      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
-      'has_spock', EXISTS (SELECT FROM pg_extension WHERE extname = 'spock'),
-      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
-    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline"
-}
+# == postgres.sh
+# Asks a Postgres instance what it holds.
 
-# Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
+# Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local answer error_file="${SCRATCH}/error.${instance}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
-    && jq -nc input <<<"${answer}" 2>/dev/null; then
+    && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
     return 0
   fi
   debug "could not query ${instance}: $(<"${error_file}")"
@@ -904,7 +1094,7 @@ ask_instance() {
 get_instance_state() {
   local database="$1" instance="$2" database_name="$3"
   local sql
-  sql=$(get_state_query)
+  sql=$(sql_instance_state)
   ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
 }
 
@@ -912,14 +1102,36 @@ get_instance_state() {
 # Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
 probe_commits() {
   local database="$1" instance="$2" commits="$3"
+  local sql
   if [[ "${commits}" == 'null' ]]; then
     echo null
     return
   fi
-  ask_instance "${database}" "${instance}" postgres "SELECT to_jsonb(bool_and(
-      extract(epoch FROM pg_xact_commit_timestamp(key::xid))::text IS NOT DISTINCT FROM value))
-    FROM jsonb_each_text('${commits}')"
+  sql=$(sql_has_commits commits="${commits}")
+  ask_instance "${database}" "${instance}" postgres "${sql}"
 }
+
+# Waits until a subscriber has applied all that a provider has committed so far, or fails. `from` and `to` are their primaries.
+catch_up() {
+  local database="$1" database_name="$2" provider="$3" from="$4" to="$5"
+  local sql position
+  sql=$(sql_sync_event)
+  # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data)
+  position=$(ask_instance "${database}" "${from}" "${database_name}" "${sql}")
+  [[ "${position}" != 'null' ]] && poll_until "${DEADLINE_FRESH}" "${to} to catch up with ${provider}" true \
+    probe_received "${database}" "${to}" "${database_name}" "${provider}" "${position}"
+}
+
+probe_received() {
+  local database="$1" instance="$2" database_name="$3" provider="$4" position="$5"
+  local sql
+  sql=$(sql_progress)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+    | jq --arg provider "${provider}" --argjson position "${position}" '.[$provider].lsn >= $position'
+}
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
 
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
 # network, so psql runs there with an instance's certificate, as Spock does.
@@ -951,11 +1163,7 @@ run_beside_instance() (
   local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
-    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
-      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
-        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
-      .ContainerSpec.Image') || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
   mapfile -t options <<<"${option_lines}"
 
   exec {lock}>"${SCRATCH}/${service}.lock"
@@ -966,7 +1174,7 @@ run_beside_instance() (
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" || status=$?
+    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
 )
@@ -977,6 +1185,9 @@ probe_service_task() {
   state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
   echo "${state%% *}"
 }
+
+# == swarm/instance-control.sh
+# Stops and starts the Postgres instances of a Swarm cluster, and reads the WAL of a stopped one.
 
 # Prints the host on which a script can restart an instance.
 get_controlling_host() { echo "${RECOVERY_HOST}"; }
@@ -1020,6 +1231,227 @@ read_wal() {
   docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
     --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
 }
+
+# == has-commits.sql
+
+# Whether this instance has all the commits of another, given as {XID: TIME}. Some of Spock's own commits lose their time
+# when they are replayed, so those only need to be committed. Ids wrap around, so each is counted back from the next.
+sql_has_commits() {
+  fill_sql "$@" <<'SQL'
+    SELECT to_jsonb(bool_and(CASE
+        WHEN time IS NOT NULL THEN time::text = value
+        WHEN age BETWEEN 1 AND least(2147483647, next - 3) THEN
+          pg_xact_status((next - age)::text::xid8) IS NOT DISTINCT FROM 'committed'
+        ELSE false END))
+    FROM jsonb_each_text(:'commits'), extract(epoch FROM pg_xact_commit_timestamp(key::xid)) AS time,
+      CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next, mod(next - key::bigint, 4294967296) AS age
+SQL
+}
+
+# == instance-state.sql
+
+# The state of an instance:
+#   is_primary, timeline, position   where it is in its WAL
+#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
+#   is_replaying it has WAL left to apply, so it may hold more than it shows
+#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
+#   replicas     the instances that stream from it
+#   slots        the number of its logical replication slots
+sql_instance_state() {
+  cat <<'SQL'
+    WITH xids AS (
+        SELECT n, (n % 4294967296)::text AS id
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(next - 100000, next - 1) AS n
+        WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
+      commits AS (
+        SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
+      latest AS (
+        (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
+    SELECT jsonb_build_object(
+      'is_primary', NOT pg_is_in_recovery(),
+      'timeline', timeline,
+      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+      'history', encode(sha256(pg_read_binary_file(
+        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
+      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
+        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
+      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
+      'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
+      'has_spock', to_regclass('spock.subscription') IS NOT NULL,
+      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
+    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline
+SQL
+}
+
+# == list-replicated-nodes.jq
+
+# Reads the instances and Patroni's keys, and prints the nodes for get_replicated_nodes.
+jq_list_replicated_nodes() {
+  jq '
+    input as $instances | input as $keys
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | $keys["\($scope)/config"] as $config
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      is_paused: ($config.pause == true),
+      is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
+      synchronous: (if $config.synchronous_mode | IN(null, false, "off") then null
+        else $keys["\($scope)/sync"] | "\(.leader // ""),\(.sync_standby // "")" / "," end),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' "$@"
+}
+
+# == node-profile.sql
+
+# What a Spock node keeps for itself, so that no other node can be relied on to have the same. A replica returns nothing.
+#   system          identifies its Postgres cluster. A copied node has a new one, and a restored node keeps it
+#   source          the node that it was copied from, if that is still subscribed to
+#   sets            {SET: [insert, update, delete, truncate]}
+#   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
+#   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
+#   views           [{name, is_populated}] of the materialized views, in the order of their creation
+sql_node_profile() {
+  cat <<'SQL'
+    DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
+    BEGIN
+      -- pg_sequences does not show where a sequence will begin that has not been used yet.
+      FOR sequence IN
+        SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery()
+      LOOP
+        EXECUTE format('SELECT to_jsonb(s) FROM (SELECT tableoid AS id, * FROM %s) s', sequence) INTO state;
+        states := states || state;
+      END LOOP;
+      PERFORM set_config('plan.sequences', to_jsonb(states)::text, false);
+    END $$;
+    WITH relations AS (
+        SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
+        FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+        WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
+          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake')),
+      memberships AS (
+        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+          'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) GROUP BY 1),
+      consumers AS (
+        SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
+        FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
+        UNION ALL
+        SELECT objid, refobjid, refobjsubid, '' FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'),
+      sequences AS (
+        SELECT DISTINCT ON (s.oid) s.name, expression, jsonb_build_object(
+          'definition', format('INCREMENT %s MINVALUE %s MAXVALUE %s START %s', seqincrement, seqmin, seqmax, seqstart),
+          'increment', seqincrement::text, 'next', (last_value + seqincrement * is_called::int)::text,
+          'is_called', is_called, 'table', t.name, 'column', quote_ident(attname),
+          'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p') AS entry
+        FROM jsonb_to_recordset(current_setting('plan.sequences')::jsonb)
+          AS (id oid, last_value numeric, is_called boolean)
+        JOIN pg_sequence ON seqrelid = id
+        JOIN relations s ON s.oid = id
+        LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition
+          JOIN pg_attribute ON attrelid = relation AND attnum = number
+            AND atttypid = ANY ('{int2,int4,int8,numeric}'::regtype[])) ON sequence = s.oid
+        ORDER BY s.oid, t.oid),
+      subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
+      copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)
+    SELECT jsonb_build_object(
+      'node', (SELECT node_name FROM spock.local_node JOIN spock.node USING (node_id)),
+      'system', (SELECT system_identifier::text FROM pg_control_system()),
+      'source', (SELECT min(node_name::text) FROM copies WHERE sync_kind = 'f'),
+      'sets', (SELECT jsonb_object_agg(set_name,
+        ARRAY[replicate_insert, replicate_update, replicate_delete, replicate_truncate]) FROM spock.replication_set),
+      'tables', (SELECT coalesce(jsonb_object_agg(name, coalesce(sets, '[]')), '{}')
+        FROM relations LEFT JOIN memberships USING (oid) WHERE relkind IN ('r', 'p')),
+      'parents', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relkind = 'p'),
+      'partitions', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relispartition),
+      'subscriptions', (SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object('name', sub_name,
+        'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
+      'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
+        WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+      'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+      'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
+        WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
+      'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
+        WHERE relkind = 'm' ORDER BY oid),
+      'extensions', ARRAY(SELECT quote_ident(extname) FROM pg_extension),
+      'has_large_objects', EXISTS (SELECT FROM pg_largeobject_metadata))
+    WHERE NOT pg_is_in_recovery()
+SQL
+}
+
+# == progress.sql
+
+# What a node has received from each provider, as {PROVIDER: {...}}:
+#   slot           its slot on the provider
+#   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
+#                  it, so on a replica and after a crash it is too low until the next change arrives
+#   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
+#   committed_at   the last commit according to spock.progress, which can miss the final second
+#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
+#   received_until the same, or else a time by which it has received everything
+sql_progress() {
+  cat <<'SQL'
+    WITH applied AS (
+        SELECT c.roident, max(c.timestamp) AS at
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(greatest(next - 100000, 3), next) AS id,
+          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+        WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
+    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
+      'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
+      'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
+      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
+      'received_until', coalesce(extract(epoch FROM coalesce(a.at,
+        greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
+    FROM spock.subscription s
+    JOIN spock.node n ON n.node_id = s.sub_origin
+    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
+    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
+    LEFT JOIN applied a ON a.roident = n.node_id
+SQL
+}
+
+# == swarm/list-query-options.jq
+
+# Reads an instance's service, and prints the arguments for another one on the same node, with its networks, its
+# certificates and its image.
+jq_list_query_options() {
+  jq '
+    .[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image' "$@"
+}
+
+# == sync-event.sql
+
+# Sends a message to every subscriber, and returns its position. It holds no user data.
+# Writes: a message in the WAL
+sql_sync_event() {
+  cat <<'SQL'
+    SELECT spock.sync_event() - '0/0'
+SQL
+}
+
+# ==== 11. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
+# itself has shown which one has the most commits.
+#
+# Sets: HELD_NODES, KEY_ROOT, RESUMED
+# State in plan-recovery/, on disk or in etcd: holds, log, promotions, quarantine, repairs, stopped
+
+# == promotion-hold.sh
+# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+#
+# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
+# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
 # Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
 hold_node() {
@@ -1092,13 +1524,21 @@ get_held_node() {
     'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
 }
 
+# == promotion.sh
+# Ends a promotion hold by making the most advanced instance the primary.
+
 # Readmits this host's instances, and releases every hold that can be released now. Explains the others.
 release_promotion_holds() {
-  local scopes scope verdict outcome deadline
   HELD_NODES=()
   # Rarely: a rollback has stopped instances
   resume_stopped_instances
   readmit_instances
+  release_holds
+  finish_promotions
+}
+
+release_holds() {
+  local scopes scope verdict outcome deadline
   scopes=$(list_recorded_holds)
   if [[ -z "${scopes}" ]]; then return 0; fi
   KEY_ROOT=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable # saves a login for each later read
@@ -1116,14 +1556,17 @@ release_promotion_holds() {
   done
 }
 
-# Prints the held nodes, and the instances on this host that are waiting to be readmitted.
+# Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
 list_promotion_work() {
   list_recorded_holds
+  list_due_promotions
   get_quarantined_instances | jq -r --arg host "${HOST}" 'select(.host == $host).id'
 }
 
 # Prints the held node with one of these outcomes:
 #   released     it is no longer held, or no longer exists
+#   lost         the disks of all its instances are lost for good
+#   paused       its Patroni is in maintenance mode
 #   starting     the instances in `missing` should answer soon
 #   absent       those in `missing` are not running
 #   diverged     no instance has the commits of all the others; `outdated` lists those that `winner` lacks
@@ -1158,31 +1601,10 @@ survey_instances() {
     | jq -nc --argjson node "${node}" '$node.instances[] | . + input | if .state.is_replaying then .state = null else . end'
 }
 
-# Reads the surveyed instances, and adds them to the node: `answered`, most advanced first, and `silent`. If it has to
-# wait for some, it sets the outcome and `missing`. It does not wait for an instance that is not running if:
-#   its disk is lost for good
-#   the operator has named the database or an instance in --promote
-#   it is fenced, etcd was current, and a surviving instance has all that the primary had published
 find_missing_instances() {
   local node="$1"
-  jq -sc --argjson node "${node}" --arg gone "${GONE_HOSTS},${OPTIONS[--also]:-}" \
-    --arg named "${OPTIONS[--promote]:-}" '
-    def is_named: IN($named / "," | .[]);
-    def is_fenced: IN(.host; $node.fenced[]);
-
-    (map(select(.state)) | sort_by(.state | [.timeline, .position]) | reverse) as $answered
-    | ($answered | map(.id | select(is_named))[0]) as $chosen
-    | any($node.database, .[].id; is_named) as $is_forced
-    | ($node.position and any($answered[]; (is_fenced | not) and .state.position >= $node.position)) as $is_failover
-    | (. - $answered) as $silent
-    | ($silent | map(select(.is_expected and $chosen == null))) as $starting
-    | ($silent | map(select(.is_expected or $is_forced or IN(.host; $gone / "," | .[]) | not))) as $absent
-    | $node + {$answered, $silent, $chosen}
-    + if any($absent[]; is_fenced | not) then {outcome: "absent", missing: $absent}
-      elif $starting != [] then {outcome: "starting", missing: $starting}
-      elif $answered == [] then {outcome: "absent", missing: $silent}
-      elif $absent != [] and ($is_failover | not) then {outcome: "absent", missing: $absent}
-      else {} end'
+  jq_find_missing_instances -sc --argjson node "${node}" --arg gone "${GONE_HOSTS},${OPTIONS[--also]:-}" \
+    --arg named "${OPTIONS[--promote]:-}"
 }
 
 # Finds the first instance that has the commits of all the others, or takes the one that the operator has named.
@@ -1192,10 +1614,7 @@ choose_winner() {
   candidates=$(jq -r '.chosen // .answered[].id' <<<"${node}")
   for candidate in ${candidates}; do
     outdated=$(list_instances_ahead_of "${node}" "${candidate}")
-    jq -c --arg id "${candidate}" --arg outdated "${outdated}" '.winner = (.answered[] | select(.id == $id))
-      | .outdated = [(.answered[] | select(IN(.id; $outdated / "\n" | .[]))), (.silent[] | select(.is_registered))]
-      | .left_out = .silent - .outdated
-      | .outcome = if .outdated == [] or .chosen then "promote" else "diverged" end' <<<"${node}"
+    jq_assess_candidate -c --arg id "${candidate}" --arg outdated "${outdated}" <<<"${node}"
   done | jq -sc 'first(.[] | select(.outcome == "promote")) // first'
 }
 
@@ -1224,7 +1643,11 @@ settle_hold() {
     return
   fi
   report_hold "${verdict}"
-  if [[ "${outcome}" == 'promote' ]]; then promote_winner "${scope}" "${verdict}"; else HELD_NODES+=("${scope}"); fi
+  case "${outcome}" in
+    promote) promote_winner "${scope}" "${verdict}" ;;
+    lost) ;;
+    *) HELD_NODES+=("${scope}") ;;
+  esac
 }
 
 # Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
@@ -1249,9 +1672,20 @@ promote_winner() {
     HELD_NODES+=("${scope}")
     return
   fi
+  if ! park_slots "${scope}" "${winner}"; then
+    if ! is_listed "${winner}" "${OPTIONS[--promote]:-}"; then
+      warn "${winner} is not promoted, because its Spock slots could not be checked: plan-recovery/log says why. Run \
+bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${winner}"
+      HELD_NODES+=("${scope}")
+      return
+    fi
+    note_missing_rows "${scope%%:*}" "${winner}-unchecked" "the other nodes may have skipped rows of ${winner}"
+  fi
   instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
   hand_over_leader_key "${scope}" "${winner}"
+  # Before any replica is copied from it, and before the next node is waited for.
+  if is_read_only_until_promoted "${scope}"; then open_promoted_node "${scope}"; fi
   readmit_instances
 }
 
@@ -1259,36 +1693,15 @@ promote_winner() {
 report_hold() {
   local verdict="$1"
   local lines line
-  lines=$(jq -r --arg recovery_host "${RECOVERY_HOST}" '
-    def names: map("\(.id) on \(.host)") | join(", ");
-    def hosts: map(.host) | unique | join(",");
-    def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
-      + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
-    def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
-
-    if .outcome == "promote" then
-      "Promoting \(.winner | describe)",
-      (.left_out + .outdated | select(. != []) | "Data loss: \(describe_loss)")
-    elif .outcome == "diverged" then
-      "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
-      "  \(.answered[] | describe)",
-      "Choose one, for example: bash recover.sh --promote \(.winner.id)",
-      "  \(.outdated | describe_loss)"
-    elif .outcome == "starting" then
-      "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
-      "  Once it runs, run bash recover.sh on its host",
-      (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
-        "  \(.missing | describe_loss)")
-    else
-      "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
-      "  Start it, and run bash recover.sh on its host",
-      (.missing | map(select(.host != $recovery_host)) | select(. != [])
-        | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
-      (select(.missing != .silent or .answered != [])
-        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
-    end' <<<"${verdict}")
+  lines=$(jq_describe_hold -r --arg recovery_host "${RECOVERY_HOST}" <<<"${verdict}")
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }
+
+# == quarantine.sh
+# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
+#
+# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
+# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
 
 # The record says how much of the instance's WAL the primary is known to have: {timeline, position, history}.
 quarantine_instance() {
@@ -1341,7 +1754,7 @@ get_quarantined_instances() {
   local records
   records=$(get_keys_below plan-recovery/quarantine/) || return
   if [[ "${records}" == '{}' ]]; then return 0; fi
-  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+  { echo "${records}" && get_instances; } | jq -c '. as $records | input[] | $records[.id] as $record
     | select($record and $record.created_at == .created_at) | . + $record'
 }
 
@@ -1362,7 +1775,7 @@ for good, create the empty directory. Then run bash recover.sh again"
     fi
     verdict=$(probe_own_commits "${instance}" "${directory}")
     # Rarely: an instance has commits that its new primary lacks
-    if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}"; fi
+    if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}" "${verdict}"; fi
     # Change: etcdctl user grant-role instance-<instance> ...
     run etcdctl_timed user grant-role "instance-${id}" "instance-${id}"
     # Change: etcdctl del plan-recovery/quarantine/<instance>
@@ -1371,7 +1784,8 @@ for good, create the empty directory. Then run bash recover.sh again"
   done
 }
 
-# Prints none if the primary has every commit of a stopped instance, or else possible.
+# Prints none if the primary has every commit of a stopped instance, replicated if it lacks only some that came from other
+# Spock nodes, or else possible.
 probe_own_commits() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
@@ -1405,7 +1819,25 @@ probe_wal_tail() {
     read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${promoted_at}" \
       --rmgr Transaction || status=$?
   fi >/dev/null 2>&1
-  if ((status == 1)); then echo none; else echo possible; fi
+  if ((status == 1)); then
+    echo none
+  elif ((status == 0)) && has_only_replicated_commits "${instance}" "${directory}" "${timeline}" "${promoted_at}"; then
+    echo replicated
+  else
+    echo possible
+  fi
+}
+
+# A commit that was applied from elsewhere names its origin. In a database of one node, that cannot have been Spock.
+has_only_replicated_commits() {
+  local instance="$1" directory="$2" timeline="$3" start="$4"
+  local database records status=0
+  database=$(jq -r .database <<<"${instance}")
+  get_database "${database}" | jq -e '.spec.nodes[1]' >/dev/null || return
+  records=$(read_wal "${instance}" "${directory}" --timeline "${timeline}" --start "${start}" --rmgr Transaction \
+    2>/dev/null) || status=$?
+  ((status == 1)) && [[ -n "${records}" ]] \
+    && awk '/desc: (COMMIT|PREPARE)/ && !/; origin: node / { exit 1 }' <<<"${records}"
 }
 
 format_lsn() {
@@ -1413,19 +1845,33 @@ format_lsn() {
   printf '%X/%X\n' "$((position >> 32))" "$((position & 0xFFFFFFFF))"
 }
 
-# The note waits in etcd until verification on the recovery host lists it.
 set_aside_instance() {
-  local database="$1" instance="$2" directory="$3"
-  local target note
+  local database="$1" instance="$2" directory="$3" verdict="$4"
+  local target place
   target="${directory}/pgdata.set-aside-$(date +%s)"
-  note="${instance} may have had commits that its primary lacks: its data is in ${target} on ${HOST}"
-  # Change: etcdctl put plan-recovery/repairs/<instance> ...
-  run etcdctl_timed put "plan-recovery/repairs/${database}/${instance}" "${note}"
+  place="its data is in ${target} on ${HOST}"
+  if [[ "${verdict}" == 'replicated' ]]; then
+    # check_provider finds out whether the primary has received them again.
+    info "${instance} had applied some last changes of other nodes before its primary did: ${place}"
+  else
+    note_missing_rows "${database}" "${instance}" "${instance} may have had commits that its primary lacks: ${place}"
+  fi
   # Change: mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>
   run mv -T -- "${directory}/pgdata" "${target}"
   run sync -- "${directory}"
+}
+
+# The note waits in etcd until verification on the recovery host lists it.
+note_missing_rows() {
+  local database="$1" subject="$2" note="$3"
+  # Change: etcdctl put plan-recovery/repairs/<instance> ...
+  run etcdctl_timed put "plan-recovery/repairs/${database}/${subject}" "${note}"
   warn "${note}"
 }
+
+# == rollback.sh
+# The etcd data that a rollback puts back names the primaries from before the recovery. It has no quorum, so no hold
+# can be written to it. The instances that it could promote are stopped instead, until the old cluster runs again.
 
 # Once etcd runs again, holds the nodes whose instances a rollback has stopped, and then starts those.
 resume_stopped_instances() {
@@ -1441,6 +1887,576 @@ resume_stopped_instances() {
     fi
     run rm -- "${file}"
   done
+}
+
+# == slots.sh
+# Keeps a promotion from costing the other Spock nodes rows that are written after it.
+#
+# A subscriber may have received more of the old primary than the replica has. It would resume at that position, and skip
+# what the new primary writes before it. So the replica's slots are parked under other names, which keeps their WAL and
+# keeps subscribers out. Each gets its slot back once it has been checked, however much later its host returns.
+#
+# plan-recovery/promotions/NODE records what is left to do:
+#   read_only     the instances that accept no writes until they have all their slots
+#   is_promoted   the promotion has been seen
+#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots
+
+# Prepares an instance of a replicated database for its promotion. Fails if the instance does not answer.
+park_slots() {
+  local scope="$1" instance="$2"
+  local database="${scope%%:*}" name sql peers progress record
+  name=$(get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || return
+  if [[ -z "${name}" ]]; then return 0; fi
+  sql=$(sql_park_slots)
+  # When: the database has other nodes
+  # Change: psql SELECT pg_copy_logical_replication_slot(...) (renames each Spock slot to plan_recovery_<subscriber>)
+  peers=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  sql=$(sql_progress)
+  progress=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  if [[ "${peers}" == '{}' ]]; then return 0; fi
+  [[ "${peers}" != 'null' && "${progress}" != 'null' ]] || return
+  record=$(get_promotion "${scope}") || return
+  record=$(jq_record_promotion -nc --arg instance "${instance}" <<<"${record} ${peers} ${progress}")
+  save_promotion "${scope}" "${record}" || return
+  # Rarely: the replica has no copy of a slot yet
+  if is_read_only_until_promoted "${scope}"; then set_read_only "${database}" "${instance}" on; fi
+}
+
+get_promotion() {
+  local scope="$1"
+  local record
+  record=$(read_etcd get --print-value-only "plan-recovery/promotions/${scope}") || return
+  echo "${record:-null}"
+}
+
+save_promotion() {
+  local scope="$1" record="$2"
+  if jq -e '.is_promoted and .peers == {} and .read_only == []' <<<"${record}" >/dev/null; then
+    # Change: etcdctl del plan-recovery/promotions/<node>
+    run etcdctl_timed del "plan-recovery/promotions/${scope}"
+  else
+    # Change: etcdctl put plan-recovery/promotions/<node>
+    run etcdctl_timed put "plan-recovery/promotions/${scope}" <<<"${record}"
+  fi
+}
+
+is_read_only_until_promoted() {
+  local scope="$1"
+  get_promotion "${scope}" | jq -e '.read_only[0]' >/dev/null
+}
+
+# ALTER SYSTEM has to be the only statement of its query.
+set_read_only() {
+  local database="$1" instance="$2" value="$3"
+  local sql
+  if [[ "${value}" == 'on' ]]; then sql=$(sql_refuse_writes); else sql=$(sql_accept_writes); fi
+  # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary has its slots)
+  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null || return
+  sql=$(sql_reload_settings)
+  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null
+}
+
+# A slot can only be created on a primary, and misses whatever was written before. Leaves the node read-only if that fails.
+open_promoted_node() {
+  local scope="$1"
+  local database="${scope%%:*}" record name missing sql instances instance
+  record=$(get_promotion "${scope}")
+  if jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
+  if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_primary "${scope}"; then
+    warn "${scope} has no primary yet. Check its Patroni log, then run bash recover.sh again"
+    return 0
+  fi
+  name=$(get_database "${database}" | jq -r .spec.database_name) || die_unreadable "${database}"
+  missing=$(jq -c '.peers | map_values(select(.has_slot | not)) | keys' <<<"${record}")
+  sql=$(sql_create_parked_slots peers="${missing}")
+  # Rarely: the replica has no copy of a slot yet
+  # Change: psql SELECT pg_create_logical_replication_slot(...)
+  run query_instance "${database}" "${LAST_STATE#primary }" "${name}" "${sql}" </dev/null
+  instances=$(jq -r '.read_only[]' <<<"${record}")
+  for instance in ${instances}; do
+    # Rarely: the replica has no copy of a slot yet
+    set_read_only "${database}" "${instance}" off || die 75 "could not make ${instance} writable again" \
+      'start it, then run this script again'
+  done
+  record=$(jq -c '.is_promoted = true | .read_only = []' <<<"${record}")
+  save_promotion "${scope}" "${record}"
+}
+
+# Prints `primary` and the instance that has the leader key, once Postgres confirms it.
+probe_primary() {
+  local scope="$1"
+  local leader
+  leader=$(etcdctl_timed get --print-value-only "/patroni/${scope}/leader") || leader=''
+  get_instance_state "${scope%%:*}" "${leader:-none}" postgres \
+    | jq -r --arg leader "${leader}" 'if .is_primary then "primary \($leader)" else "not promoted" end'
+}
+
+# == subscribers.sh
+# Compares a promoted node with each of its peers, notes the rows that either lacks, and gives the peer its slot back.
+
+# Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
+finish_promotions() {
+  local scopes scope pairs peer own theirs name
+  local -a RESUMED=()
+  scopes=$(list_promotions)
+  for scope in ${scopes}; do open_promoted_node "${scope}"; done
+  pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
+  if [[ -z "${pairs}" ]]; then return 0; fi
+  while read -r scope peer own theirs name; do
+    resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+  done <<<"${pairs}"
+  # Only now can a promoted node receive anything from a peer that was promoted too.
+  while read -r scope peer own theirs name; do
+    if ! is_one_of "${scope}:${peer}" "${RESUMED[@]}"; then continue; fi
+    check_provider "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+  done <<<"${pairs}"
+}
+
+# Prints the nodes that have been given a primary, and have peers left to check.
+list_promotions() {
+  local scopes holds
+  scopes=$(get_keys_below plan-recovery/promotions/ | jq -r 'keys[]')
+  if [[ -z "${scopes}" ]]; then return 0; fi
+  holds=$(list_recorded_holds)
+  grep -vxF -f <(echo "${holds:-none}") <<<"${scopes}" || true
+}
+
+# Prints the promotions for which something can be done now.
+list_due_promotions() {
+  local records hold
+  records=$(get_keys_below plan-recovery/promotions/)
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  hold=$(get_hold_name)
+  { echo "${records}" && get_instances && get_keys_below /patroni/; } | jq_list_due_promotions -nr --arg hold "${hold}"
+}
+
+# Prints a line for each peer of a promoted node that answers or has been removed: see jq_list_peers.
+list_peers() {
+  local scope="$1"
+  local database="${scope%%:*}" database_file="${SCRATCH}/promoted.json" record
+  record=$(get_promotion "${scope}")
+  if ! jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
+  if ! get_database "${database}" >"${database_file}"; then
+    warn "could not read database ${database}, so the other nodes do not receive the changes of ${scope} yet"
+    return 0
+  fi
+  poll_until "${DEADLINE_FRESH}" "the nodes of ${database} on ${HOST}" ready probe_local_nodes "${scope}" || true
+  jq_list_peers -nr --arg node "${scope#*:}" - "${database_file}" "${SCRATCH}/profiles-${scope}" <<<"${record}"
+}
+
+# Prints ready once the promoted node answers, and so does every node that has an instance here and is not held.
+probe_local_nodes() {
+  local scope="$1"
+  local holds
+  holds=$(list_recorded_holds)
+  get_profiles "${scope%%:*}" "${SCRATCH}/promoted.json" >"${SCRATCH}/profiles-${scope}" || return
+  jq_list_silent_nodes -nr --arg node "${scope#*:}" --arg host "${HOST}" --rawfile holds <(echo "${holds}") \
+    "${SCRATCH}/promoted.json" "${SCRATCH}/profiles-${scope}"
+}
+
+resume_subscriber() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
+  local database="${scope%%:*}" node="${scope#*:}" sql progress slot=''
+  if [[ "${theirs}" != 'removed' ]]; then
+    sql=$(sql_progress)
+    progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}")
+    if [[ "${progress}" == 'null' ]]; then return 0; fi
+    slot=$(jq -r --arg node "${node}" '.[$node].slot // empty' <<<"${progress}")
+  fi
+  # A peer that has its slot has been checked, or has been added again.
+  if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" \
+    'any(.[$node].slots[]; . == $slot)' "${SCRATCH}/profiles-${scope}" >/dev/null; then
+    check_subscriber "$@" "${progress}"
+  fi
+  sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
+  # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a subscriber its slot back)
+  run query_instance "${database}" "${own}" "${name}" "${sql}"
+  RESUMED+=("${scope}:${peer}")
+}
+
+check_subscriber() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
+  local database="${scope%%:*}" node="${scope#*:}" state after before
+  state=$({ get_promotion "${scope}" && echo "${progress}"; } \
+    | jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}")
+  if jq -e .is_ahead <<<"${state}" >/dev/null; then
+    note_missing_rows "${database}" "${node}-${peer}-ahead" \
+      "${node} lacks its last rows from before its promotion, which only ${peer} has received"
+  elif jq -e '.has_slot | not' <<<"${state}" >/dev/null; then
+    after=$(jq -r .received_until <<<"${state}")
+    before=$(jq -r .last_commit <<<"${state}")
+    note_undelivered_rows "${database}" "${name}" "${node}" "${own}" "${peer}" "${after}" "${before}"
+  fi
+  move_subscription "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
+}
+
+move_subscription() {
+  local database="$1" peer="$2" name="$3" own="$4" theirs="$5" state="$6"
+  local fields slot position time sql exact='null'
+  fields=$(jq -r '"\(.slot) \(.position) \(.time)"' <<<"${state}")
+  read -r slot position time <<<"${fields}"
+  if [[ "${time}" != 'null' ]]; then
+    sql=$(sql_find_resume_position peer="${peer}" time="${time}")
+    # Change: psql SELECT pg_current_xact_id() (an empty transaction)
+    exact=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
+  fi
+  if [[ "${exact}" != 'null' ]]; then position="${exact}"; fi
+  sql=$(sql_move_subscription slot="${slot}" position="${position}")
+  # Irreversible: psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary)
+  run query_instance "${database}" "${theirs}" "${name}" "${sql}"
+}
+
+# A provider does not send again what the old primary has confirmed, even if the replica never got it.
+check_provider() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
+  local database="${scope%%:*}" record received_until sql resumed_at
+  record=$(get_promotion "${scope}")
+  if [[ "${theirs}" != 'removed' ]]; then
+    catch_up "${database}" "${name}" "${peer}" "${theirs}" "${own}" || return 0
+    received_until=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
+    sql=$(sql_first_applied provider="${peer}" after="${received_until}")
+    resumed_at=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
+    if [[ "${resumed_at}" == 'null' ]]; then return 0; fi
+    note_undelivered_rows "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" \
+      "${received_until}" "${resumed_at//\"/}"
+  fi
+  record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
+  save_promotion "${scope}" "${record}"
+}
+
+# Notes it if a provider has replicated rows from between two times, in which a subscriber has received nothing.
+note_undelivered_rows() {
+  local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
+  local sql answer
+  sql=$(sql_has_own_rows after="${after}" before="${before}")
+  answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  if [[ "${answer}" == 'false' ]]; then return 0; fi
+  if [[ "${answer}" == 'true' ]]; then answer='lacks'; else answer='may lack'; fi
+  note_missing_rows "${database}" "${subscriber}-${provider}-behind" \
+    "${subscriber} ${answer} rows that ${provider} wrote shortly before a promotion"
+}
+
+# == accept-writes.sql
+
+# Undoes refuse-writes.sql.
+# Writes: postgresql.auto.conf
+sql_accept_writes() {
+  cat <<'SQL'
+    ALTER SYSTEM RESET default_transaction_read_only
+SQL
+}
+
+# == assess-candidate.jq
+
+# Makes $id the winner of a surveyed node, and sets its outcome. $outdated lists the instances with commits that it lacks.
+jq_assess_candidate() {
+  jq '
+    .winner = (.answered[] | select(.id == $id))
+      | .outdated = [(.answered[] | select(IN(.id; $outdated / "\n" | .[]))), (.silent[] | select(.is_registered))]
+      | .left_out = .silent - .outdated
+      | .outcome = if .outdated == [] or .chosen then "promote" else "diverged" end' "$@"
+}
+
+# == compare-subscriber.jq
+
+# Reads the record of the promotion of $node, and the progress of $peer. Prints the state of its subscription:
+#   time       of the last commit that both have, or null if it has applied none recently
+#   position   where it can resume without skipping anything
+jq_compare_subscriber() {
+  jq '
+    input.peers[$peer] as $promotion | input[$node]
+    | ((.last_applied // 0 | tonumber) > ($promotion.last_commit | tonumber)) as $has_later_commits
+    | {slot, received_until, has_slot: $promotion.has_slot, last_commit: $promotion.last_commit,
+      is_ahead: ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)),
+      time: (if $has_later_commits then $promotion.last_commit else .last_applied end),
+      position: ([.lsn, $promotion.position] | min)}' "$@"
+}
+
+# == create-parked-slots.sql
+
+# Creates a parked slot for each of these nodes that has none.
+# Writes: pg_create_logical_replication_slot
+sql_create_parked_slots() {
+  fill_sql "$@" <<'SQL'
+    SELECT pg_create_logical_replication_slot(('plan_recovery_' || peer)::name, 'spock_output')
+    FROM jsonb_array_elements_text(:'peers') AS peer
+    WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || peer)
+SQL
+}
+
+# == describe-hold.jq
+
+# Reads the verdict on a held node, and prints what happens to it and why, or how to go on.
+jq_describe_hold() {
+  jq '
+    def names: map("\(.id) on \(.host)") | join(", ");
+    def hosts: map(.host) | unique | join(",");
+    def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
+      + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
+    def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
+
+    if .outcome == "promote" then
+      "Promoting \(.winner | describe)",
+      (select(.is_strictly_synchronous and (.answered | length) == 1)
+        | "WARNING: with synchronous_mode_strict, commits on \(.scope) wait until it has a replica again"),
+      (.left_out + .outdated | select(. != []) | "Data loss: \(describe_loss)")
+    elif .outcome == "diverged" then
+      "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
+      "  \(.answered[] | describe)",
+      "Choose one, for example: bash recover.sh --promote \(.winner.id)",
+      "  \(.outdated | describe_loss)"
+    elif .outcome == "lost" then
+      "\(.scope) has no instance left, and leaves its database with its hosts"
+    elif .outcome == "paused" then
+      "WARNING: \(.scope) stays read-only, because its Patroni is paused, and so promotes nothing",
+      "  Run patronictl resume for \(.scope) on one of its instances, then run bash recover.sh again"
+    elif .outcome == "starting" then
+      "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
+      "  Once it runs, run bash recover.sh on its host",
+      (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
+        "  \(.missing | describe_loss)")
+    else
+      "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
+      "  Start it, and run bash recover.sh on its host",
+      (.missing | map(select(.host != $recovery_host)) | select(. != [])
+        | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
+      (select(.missing != .silent or .answered != [])
+        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
+    end' "$@"
+}
+
+# == find-missing-instances.jq
+
+# Reads the surveyed instances, and adds them to $node: `answered`, most advanced first, and `silent`. If it has to
+# wait for some, it sets the outcome and `missing`. It does not wait for an instance that is not running if:
+#   its disk is lost for good
+#   the operator has named the database or an instance in --promote
+#   it is fenced, etcd was current, and a surviving instance has all that the primary had published. With
+#     synchronous_mode, that instance must also have been a synchronous standby
+jq_find_missing_instances() {
+  jq '
+    def is_named: IN($named / "," | .[]);
+    def is_fenced: IN(.host; $node.fenced[]);
+    def is_synchronous: $node.synchronous == null or IN(.id; $node.synchronous[]);
+
+    (map(select(.state)) | sort_by(.state | [.timeline, .position, .slots]) | reverse) as $answered
+    | ($answered | map(.id | select(is_named))[0]) as $chosen
+    | any($node.database, .[].id; is_named) as $is_forced
+    | ($node.position and any($answered[]; (is_fenced | not) and is_synchronous and .state.position >= $node.position))
+      as $is_failover
+    | (. - $answered) as $silent
+    | ($silent | map(select(.is_expected and $chosen == null))) as $starting
+    | ($silent | map(select(.is_expected or $is_forced or IN(.host; $gone / "," | .[]) | not))) as $absent
+    | $node + {$answered, $silent, $chosen}
+    + if all(.[]; .state == null and (.is_expected | not) and IN(.host; $gone / "," | .[])) then {outcome: "lost"}
+      elif $node.is_paused and all($answered[]; .state.is_primary | not) and all($starting[]; .is_registered) then
+        {outcome: "paused"}
+      elif any($absent[]; is_fenced | not) then {outcome: "absent", missing: $absent}
+      elif $starting != [] then {outcome: "starting", missing: $starting}
+      elif $answered == [] then {outcome: "absent", missing: $silent}
+      elif $absent != [] and ($is_failover | not) then {outcome: "absent", missing: $absent}
+      else {} end' "$@"
+}
+
+# == find-resume-position.sql
+
+# The position after the last commit from before the promotion that a subscriber has applied. Its own position cannot be
+# trusted: after a crash it is too low, and an old copy of the slot would then send rows twice. Spock searches the WAL
+# up to a later commit, so there has to be one.
+# Writes: an empty transaction
+sql_find_resume_position() {
+  fill_sql "$@" <<'SQL'
+    BEGIN;
+    SELECT pg_current_xact_id();
+    COMMIT;
+    SELECT spock.get_lsn_from_commit_ts(('plan_recovery_' || :'peer')::name, to_timestamp(:'time')) - '0/0'
+SQL
+}
+
+# == first-applied.sql
+
+# The moment before the first commit that this node has applied from a provider after a time. If there is none, it is a
+# moment ago, when the node had just caught up.
+sql_first_applied() {
+  fill_sql "$@" <<'SQL'
+    SELECT to_jsonb(extract(epoch FROM coalesce(min(c.timestamp) - interval '1 us', now() - interval '5 s'))::text)
+    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+      generate_series(greatest(next - 1000000, 3), next) AS id,
+      pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+    WHERE c.roident = (SELECT node_id FROM spock.node WHERE node_name = :'provider')
+      AND extract(epoch FROM c.timestamp) > :'after'
+SQL
+}
+
+# == has-own-rows.sql
+
+# Whether this node has replicated rows that it committed after one time and up to another. Tables are read only
+# if it committed anything then, and for rows that have not been changed since.
+sql_has_own_rows() {
+  fill_sql "$@" <<'SQL'
+    SET plan.after = :'after';
+    SET plan.before = :'before';
+    SET plan.found = 'false';
+    DO $$ DECLARE ids xid[]; member record; has_rows boolean;
+    BEGIN
+      SELECT array_agg(id::text::xid8::xid) INTO ids
+      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(greatest(next - 1000000, 3), next) AS id,
+        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+      WHERE c.roident = 0 AND extract(epoch FROM c.timestamp) > current_setting('plan.after')::numeric
+        AND extract(epoch FROM c.timestamp) <= current_setting('plan.before')::numeric;
+      FOR member IN SELECT set_reloid, pg_get_expr(set_row_filter, set_reloid) AS filter
+        FROM spock.replication_set_table WHERE ids IS NOT NULL
+      LOOP
+        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s WHERE xmin = ANY ($1) AND %s)',
+          member.set_reloid, coalesce(member.filter, 'true')) INTO has_rows USING ids;
+        IF has_rows THEN PERFORM set_config('plan.found', 'true', false); RETURN; END IF;
+      END LOOP;
+    END $$;
+    SELECT current_setting('plan.found')
+SQL
+}
+
+# == list-due-promotions.jq
+
+# Reads the records of promotions, the instances and Patroni's keys. Prints the nodes that are not held, and that are not
+# open yet or have a peer which has a primary or has been removed.
+jq_list_due_promotions() {
+  jq '
+    input as $records | input as $instances | input as $keys
+    | def has_primary: $keys["\(.)/leader"] | . and . != $hold;
+      $records | to_entries[] | select(.key | has_primary) | (.key / ":")[0] as $database
+    | select((.value.is_promoted | not)
+        or any(.value.peers | keys[] | "\($database):\(.)"; has_primary or (IN($instances[].scope) | not))).key' "$@"
+}
+
+# == list-peers.jq
+
+# Reads the record of the promotion of $node, its database and the profiles. Prints a line for each peer that can be dealt
+# with now: the promoted node's scope, the peer, the primary of each or `removed`, and the database's name in Postgres.
+jq_list_peers() {
+  jq '
+    input as $record | input as {$id, $spec} | input as $profiles
+    | $record.peers | keys[] | select($profiles[$node] and ($profiles[.] or (IN($spec.nodes[].name) | not)))
+    | "\($id):\($node) \(.) \($profiles[$node].instance) \($profiles[.].instance // "removed") \($spec.database_name)"' "$@"
+}
+
+# == list-silent-nodes.jq
+
+# Reads a database and the profiles of its nodes. Prints ready, or which of $node and the nodes on $host do not answer.
+jq_list_silent_nodes() {
+  jq '
+    input as $database | input as $profiles
+    | [$node, ($database.instances[]? | select(.host_id == $host).node_name)] | unique
+    | map(select($profiles[.] or IN("\($database.id):\(.)"; $holds / "\n" | .[]) | not))
+    | if . == [] then "ready" else "no primary of \(join(", ")) answers" end' "$@"
+}
+
+# == move-subscription.sql
+
+# Makes a subscription resume at another position. Its worker holds the origin for a moment each time it tries to connect.
+# Writes: pg_replication_origin_advance
+sql_move_subscription() {
+  fill_sql "$@" <<'SQL'
+    SET plan.slot = :'slot';
+    SET plan.position = :'position';
+    DO $$ BEGIN
+      FOR attempt IN REVERSE 200..0 LOOP
+        BEGIN
+          PERFORM pg_replication_origin_advance(current_setting('plan.slot'),
+            '0/0'::pg_lsn + current_setting('plan.position')::numeric), pg_current_xact_id();
+          RETURN;
+        EXCEPTION WHEN object_in_use THEN
+          IF attempt = 0 THEN RAISE; END IF;
+          PERFORM pg_sleep(0.1);
+        END;
+      END LOOP;
+    END $$
+SQL
+}
+
+# == park-slots.sql
+
+# Renames the slot of each other node to plan_recovery_NODE. A slot that is invalid, or beyond this instance's WAL, is
+# dropped instead. Returns {NODE: {has_slot, position, last_commit}}: the end of the WAL, and the time of its last own commit.
+# Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
+sql_park_slots() {
+  cat <<'SQL'
+    DO $$ DECLARE slot record;
+    BEGIN
+      FOR slot IN
+        SELECT s.*, 'plan_recovery_' || peer.node_name AS parked
+        FROM spock.subscription JOIN spock.node own ON own.node_id = sub_target
+        JOIN spock.node peer ON peer.node_id = sub_origin
+        JOIN pg_replication_slots s ON slot_name = spock.spock_gen_slot_name(current_database(), own.node_name,
+          format('sub_%s_%s', own.node_name, peer.node_name)::name)
+      LOOP
+        -- Spock holds a slot while it makes its first copy from the primary. That copy goes with its process.
+        PERFORM pg_terminate_backend(slot.active_pid, 5000);
+        PERFORM pg_copy_logical_replication_slot(slot_name, slot.parked::name) FROM pg_replication_slots
+        WHERE slot_name = slot.slot_name AND wal_status <> 'lost' AND NOT EXISTS (
+            SELECT FROM pg_replication_slots WHERE slot_name = slot.parked)
+          AND (NOT pg_is_in_recovery() OR confirmed_flush_lsn <= pg_last_wal_replay_lsn());
+        PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = slot.slot_name;
+      END LOOP;
+    END $$;
+    WITH own AS (
+        SELECT coalesce(max(c.timestamp) FILTER (WHERE c.roident = 0), min(c.timestamp), now()) AS last_commit
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(greatest(next - 100000, 3), next) AS id,
+          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c)
+    SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object(
+      'has_slot', EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || node_name),
+      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+      'last_commit', extract(epoch FROM last_commit)::text)), '{}')
+    FROM own, spock.subscription JOIN spock.node ON node_id = sub_origin
+SQL
+}
+
+# == record-promotion.jq
+
+# Reads the record of a node's last promotion or null, the result of park-slots.sql on $instance, and its progress.
+# A peer that has not been checked since an earlier promotion is compared with the earlier of the two.
+jq_record_promotion() {
+  jq '
+    input as $earlier | input as $peers | input as $progress
+    | ($earlier | select(.is_promoted).peers) // {} | . as $unchecked
+    | {peers: ($peers | with_entries(.key as $peer | .value += ($progress[$peer] | {received_until})
+        | .value |= (. as $now | [$unchecked[$peer] // empty, $now] | min_by(.position) | .has_slot = $now.has_slot)))}
+    | .read_only = (($earlier.read_only // []) + [select(any(.peers[]; .has_slot | not)) | $instance]
+      | unique)' "$@"
+}
+
+# == refuse-writes.sql
+
+# Keeps ordinary clients from writing, also after a promotion or a restart.
+# Writes: postgresql.auto.conf
+sql_refuse_writes() {
+  cat <<'SQL'
+    ALTER SYSTEM SET default_transaction_read_only = on
+SQL
+}
+
+# == reload-settings.sql
+
+# Puts changed settings into force.
+sql_reload_settings() {
+  cat <<'SQL'
+    SELECT pg_reload_conf()
+SQL
+}
+
+# == unpark-slot.sql
+
+# Gives a parked slot the name that its subscriber asks for. Without a name, it is only dropped.
+# Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
+sql_unpark_slot() {
+  fill_sql "$@" <<'SQL'
+    SELECT pg_copy_logical_replication_slot(slot_name, :'slot') FROM pg_replication_slots
+    WHERE slot_name = 'plan_recovery_' || :'peer' AND :'slot' <> ''
+      AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = :'slot');
+    SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || :'peer'
+SQL
 }
 
 # ---- runtime: the same in every script
@@ -1553,6 +2569,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -1576,7 +2593,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

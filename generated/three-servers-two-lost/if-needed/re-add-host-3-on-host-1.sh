@@ -6,12 +6,14 @@
 #
 # Run it when host-3 has been replaced and all hosts have joined. It extends each database's current spec, copies
 # nodes from the most complete survivor, and updates the etcd members in every Patroni configuration.
-# Pause writes first: rows that are written while a node is being added may never replicate.
+# Applications keep writing: a new node rejects clients until its replication is verified in both directions.
+# Cannot be undone: on rarer paths, the changes that its header marks with "!".
 #
 # Options:
 #   --apply   make the changes
 #   --all   add every host that has joined again, in the same update
-#   --writes-paused   confirm that applications have stopped writing
+#   --writes-paused   applications have stopped writing, so do not close the new nodes
+#   --skip-verification DB,DB   open the new nodes of these databases without completing or verifying them
 #   --database DB,DB   add hosts to these databases only
 #   --source-node NODE   copy or restore this node instead
 #   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
@@ -26,36 +28,53 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
-#   rebuild_database:
-#    1325   docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    1327   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]
-#    1834 ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]
-#    2057 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#    2066   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]
-#     978   etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]
-#    1637 ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]
-#    2057 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#    2066   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]
-#     978   etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]
-#     978   etcdctl put plan-recovery/removed/$database
-#    1664   POST http://192.168.104.1:3000/v1/databases/$database?force_update=true
-#    2057 ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]
-#    2066   etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]
-#    1894   POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   extend_database:
+#       docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]  @remove_database_hosts:15
+#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @release_database:10
+#       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @release_database:19
+#       etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]  @edit_removal_record:7
+#     ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]  @rebuild_database:9
+#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @release_database:10
+#       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @release_database:19
+#       etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]  @edit_removal_record:7
+#       POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]  @start_first_backup:11
+#       etcdctl put plan-recovery/removed/$database  [if the database has backups]  @edit_removal_record:7
+#       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
+#       POST http://192.168.104.1:3000/v1/databases/$database?force_update=true  @add_database_hosts:24
+#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
+#       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @release_database:19
+#       docker service rm plan-recovery-query-$database  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       etcdctl put plan-recovery/baselines/$database  [if a node is copied]  @save_baseline:6
+#       psql ...  (the replication sets, subscriptions, extensions and materialized views that the rebuilt node had)  [if a node is copied]  @close_gaps:10
+#       psql SELECT spock.sub_disable(...)  (on the rebuilt node, until its tables are copied)  [if a node is copied]  @copy_own_sets:13
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  [if a node is copied]  @catch_up:6
+#       psql SELECT spock.sub_resync_table(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:17
+#       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:26
+#       psql ALTER SEQUENCE ...  (on the rebuilt node only: its old range, after its last key)  [if a node is copied]  @restore_sequences:8
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
+#       POST http://192.168.104.1:3000/v1/databases/$database  (opens the new nodes, and adds their replicas and services)  [if a node is copied]  @open_database:14
 #   verify_databases:
-#    1325   docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]
-#    1327   docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]
-#    2415   etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
+#       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @save_repair_notes:9
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -96,7 +115,6 @@ declare -A PEER_URL_OF=(
   ['host-3']='https://192.168.104.3:2380'
 )
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -105,6 +123,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--all']=''
   ['--writes-paused']=''
+  ['--skip-verification']='DB,DB'
   ['--database']='DB,DB'
   ['--source-node']='NODE'
   ['--release']='DB,DB'
@@ -112,6 +131,7 @@ readonly -A OPTION_SYNTAX=(
   ['--parallel']='N'
   ['--no-verification']=''
 )
+readonly IRREVERSIBLE='on rarer paths, the changes that its header marks with "!".'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -128,20 +148,80 @@ preflight() {
   if [[ -n "${OPTIONS[--all]:-}" ]]; then candidates=$(list_hosts_up); fi
   plan_additions "${candidates}"
   if ((${#ADDITIONS[@]} + ${#RESTORATIONS[@]} == 0)); then exit_already_done; fi
-  require_paused_writes
+  require_safe_copies
 }
 
 apply() {
   local database title
   for database in "${ADDITIONS[@]}"; do
     title=$(describe_addition "${database}")
-    step "8.3 ${title}" start_job rebuild_database "${database}"
+    step "8.3 ${title}" start_job extend_database "${database}"
   done
   step '8.3 Wait for the databases' wait_for_jobs
   if [[ -z "${OPTIONS['--no-verification']:-}" ]]; then step '8.3 Verify every database' verify_databases; fi
 }
 
+extend_database() {
+  local database="$1"
+  rebuild_database "${database}"
+  finish_addition "${database}"
+}
+
+finish_addition() {
+  local database="$1"
+  local directory copied
+  directory=$(get_database_directory "${database}")
+  if ! has_unfinished_addition "${database}"; then return 0; fi
+  load_database "${database}"
+  copied=$(jq -rn 'input.copied as $nodes | input.spec.nodes[].name | select(IN($nodes[]?))' \
+    "${directory}"/{record,request}.json)
+  # When: a node is copied
+  complete_nodes "${database}" "${copied}"
+  require_verified_nodes "${database}"
+  edit_removal_record "${database}" 'del(.copied)'
+  # When: a node is copied
+  if needs_opening "${database}"; then
+    open_database "${database}"
+  else
+    forget_closed_nodes "${database}" '' # a closed node may have been lost again
+  fi
+  # When: the database has backups
+  take_first_backups "${database}"
+}
+
+# An opening that has been sent was verified before, and keeps the database from looking healthy until it has succeeded.
+require_verified_nodes() {
+  local database="$1"
+  local directory closed findings finding
+  directory=$(get_database_directory "${database}")
+  closed=$(get_closed_nodes "${directory}"/{record,request}.json)
+  if [[ -z "${closed}" ]] || jq -e '.update.kind == "opening"' "${directory}/record.json" >/dev/null; then return 0; fi
+  poll_until "${DEADLINE_API}" "the verification of ${database}" 'verified|final' probe_verification "${database}" || true
+  if [[ "${LAST_STATE}" == 'verified' ]]; then return 0; fi
+  findings=$(jq -r '(.problems + .unknowns)[]' "${SCRATCH}/row.json")
+  while read -r finding; do warn "database ${database}: ${finding}"; done <<<"${findings:-it could not be read}"
+  die 75 "node ${closed//,/, } of database ${database} stays closed to clients" \
+    "follow the warnings above (see Closed nodes in replacing-hosts.md), then run this script again. To open it as it is, \
+add --skip-verification ${database}"
+}
+
+# Prints verified, final if waiting would not help, or the first finding. Saves the database's row to a file.
+probe_verification() {
+  local database="$1"
+  get_database_row "${database}" >"${SCRATCH}/row.json" 2>/dev/null \
+    && jq -r 'if .problems + .unknowns == [] then "verified" elif .is_final then "final"
+      else (.problems + .unknowns)[0] end' "${SCRATCH}/row.json" || echo unknown
+}
+
 # ---- functions
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
 
 get_existing_parent() {
   local path="$1"
@@ -157,6 +237,8 @@ write_file() {
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
 }
+
+# == lists.sh
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -175,6 +257,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -238,6 +322,8 @@ http_request() {
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
 
+# == options.sh
+
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
@@ -281,6 +367,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -294,7 +382,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -318,6 +408,8 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
+# == sql.sh
+
 # Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
 fill_sql() {
   local sql variable value quote="'"
@@ -329,6 +421,30 @@ fill_sql() {
   done
   printf '%s' "${sql}"
 }
+
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -392,6 +508,8 @@ is_before() {
   now=$(get_uptime)
   ((now < deadline))
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -462,6 +580,30 @@ require_base_tools() {
   fi
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -486,7 +628,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -505,6 +647,13 @@ fill_in_variables() {
   done
   printf '%s\n' "${filled}"
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -607,9 +756,9 @@ has_moved() {
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -623,6 +772,55 @@ replace_former_addresses() {
   done
   sed -E "${program}"
 }
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_ENTRIES, REGISTERED_HOSTS
+
+# == api.sh
 
 # Calls the Control Plane API: the limit in seconds, then curl's arguments.
 api_request() {
@@ -680,6 +878,8 @@ get_host_field() {
   jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
 }
 
+# == etcd-client.sh
+
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
@@ -717,11 +917,22 @@ get_stored_value() {
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
+# == etcd-server.sh
+
 # etcdctl has no exit status for this.
 is_login_denied() {
   local error="$1"
   [[ "${error}" == *'authentication failed'* ]]
 }
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == credentials.sh
 
 # Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
 require_own_host() {
@@ -754,16 +965,26 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -777,6 +998,8 @@ require_machine_id() {
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
+
+# == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -807,6 +1030,10 @@ docker_retry() {
 
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {
@@ -849,14 +1076,20 @@ probe_service_existence() {
   fi
 }
 
+# == swarm/service.sh
+
 require_service_manager() { require_commands 'docker'; }
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -904,6 +1137,16 @@ require_matching_incident() {
   fi
 }
 
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# Sets: DATABASES, KEY_ROOT, LAST_STATE
+# State in plan-recovery/, on disk or in etcd: baselines, removed
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
 # Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
 get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
@@ -940,21 +1183,17 @@ get_database_tasks() {
   api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
-# Prints the instances that an operator stopped through the API. A crashed instance has the same state, so
-# only the task history tells them apart. An update starts every instance again.
+# Prints the instances that an operator stopped through the API.
 list_stopped_instances() {
   local database="$1"
-  get_database_tasks "${database}" | jq -nr '
-    reduce (input[] | select(.status == "completed")) as $task ([];
-      if $task.type == "stop_instance" then . + [$task.instance_id]
-      elif $task.type == "start_instance" then . - [$task.instance_id]
-      elif $task.type | IN("create", "update") then []
-      else . end)
-    | unique[]'
+  get_database_tasks "${database}" | jq_list_stopped_instances -nr
 }
 
 # Prints what earlier scripts recorded about a database, or an empty record:
-#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor
+#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor.
+#                   One that is_postponed is back, and gets the rest of what it had when the new nodes are opened
+#   copied          the nodes that these scripts have added, and not yet completed and verified
+#   closed          the nodes that reject clients, until the update that opens them has succeeded
 #   voters          the etcd members at the last update, which are the only ones in patroni.yaml
 #   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded
@@ -1020,25 +1259,10 @@ die_unreadable() {
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
 
-# Turns the API's response into an update request. GET omits secrets and rounds 8589934592 bytes to 8.6GB,
-# which POST would reject or treat as a change, so both are taken from the stored spec on standard input.
+# Turns the API's response into an update request, with the help of the stored spec on standard input.
 build_update_request() {
   local database_file="$1"
-  jq -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}" '
-    def complete($stored):
-      if type == "object" and ($stored | type) == "object" then
-        ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .
-        | with_entries(.key as $key | .value |= complete($stored[$key]))
-      elif type == "array" and ($stored | type) == "array" then
-        [range(length) as $i | .[$i] | complete($stored[$i])]
-      elif type == "string" and ($stored | type) == "number" and endswith("B") then $stored | tostring
-      else . end;
-
-    input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
-    # These fields only apply when a node or a service is created.
-    | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
-    # Control Plane 0.7 created services without this field. Later versions require it.
-    | (.spec.services[]? | select(.connect_as == "").connect_as) = $user'
+  jq_build_update_request -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}"
 }
 
 # An update would wait forever for a host that is down, and would be rejected if a service has no user.
@@ -1046,12 +1270,8 @@ require_valid_update() {
   local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
   local directory down users
   directory=$(get_database_directory "${database}")
-  down=$(jq -nr --arg removed "${removed_hosts}" '
-    input as $request | input as $database | input as $hosts
-    | [($request.spec | .nodes, .services | .[]?.host_ids[]),
-      ($database | .instances, .service_instances | .[]?.host_id)]
-    | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
-    | unique | join(",")' "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
+  down=$(jq_list_unhealthy_hosts -nr --arg removed "${removed_hosts}" \
+    "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
   if [[ -n "${down}" ]]; then
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
       "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
@@ -1085,16 +1305,52 @@ run_api_task() {
   jq -r '.task.task_id // empty' "${response_file}"
 }
 
+# Waits for as long as the task makes progress. It is stalled after DEADLINE_TASK seconds without any.
 wait_for_task() {
   local subject="$1" path="$2" database="${3:-}"
   local period remedy="cancel it with GET ${path}/cancel"
   if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
-  if ! poll_until "${DEADLINE_TASK}" "${subject}" finished probe_task "${path}" "${SCRATCH}/task.json"; then
-    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
+  if ! follow_task "${subject}" "${path}" "${database}"; then
+    die 75 "timed out waiting for ${subject}: ${LAST_STATE}" \
       "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
   fi
   period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
   debug "The Control Plane ran ${subject} ${period}"
+}
+
+# Fails if the task stalls, and says why in LAST_STATE. A copy that never catches up with a busy source seems to make
+# progress, so it also fails after a day.
+follow_task() {
+  local subject="$1" path="$2" database="$3"
+  local started elapsed status sample progress='' progressed=0 next_report=5
+  started=$(get_uptime)
+  until status=$(probe_task "${path}" "${SCRATCH}/task.json") && [[ "${status}" == 'finished' ]]; do
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= next_report || elapsed - progressed >= DEADLINE_TASK)); then
+      if sample=$(get_task_progress "${path}" "${database}") && [[ "${sample}" != "${progress}" ]]; then
+        progress="${sample}" progressed="${elapsed}"
+      fi
+      LAST_STATE="${status}${progress:+, ${progress}}"
+      if ((elapsed - progressed >= 60)); then LAST_STATE+=", no progress for $((elapsed - progressed)) s"; fi
+      if ((elapsed - progressed >= DEADLINE_TASK || elapsed >= DEADLINE_TASK + 86400)); then return 1; fi
+      info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Prints the task's latest step, and how much each node that it copies has written. Fails if that could not be read.
+get_task_progress() {
+  local path="$1" database="$2"
+  local log directory copied='[]' keys='{}'
+  log=$(api_get "${path}/log?limit=100" 2>/dev/null) || return
+  if [[ -n "${database}" ]]; then
+    directory=$(get_database_directory "${database}")
+    copied=$(jq -c '.copied // []' "${directory}/record.json")
+  fi
+  if [[ "${copied}" != '[]' ]]; then keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return; fi
+  jq_describe_task_progress -nr --argjson copied "${copied}" <<<"${log} ${keys}" 2>/dev/null
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.
@@ -1120,12 +1376,63 @@ is_released() {
   is_listed "${database}" "${OPTIONS[--release]:-}"
 }
 
+# == baseline.sh
+# Compares the nodes of a database with what they were. Replication sets and sequences belong to each node, and are lost
+# with its disk, so every backup records them in etcd as the database's baseline.
+
+# Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
+get_profiles() {
+  local database="$1" database_file="$2"
+  local name instances instance sql database_resources
+  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
+  database_resources=$(get_database_resources "${database}") || return
+  name=$(jq -r .spec.database_name "${database_file}")
+  instances=$(jq -r '.instances[]?.id' "${database_file}")
+  sql=$(sql_node_profile)
+  ( # so that it waits for no other job
+    for instance in ${instances}; do
+      ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/profile.${instance}" &
+    done
+    wait
+  )
+  for instance in ${instances}; do
+    jq -c --arg instance "${instance}" 'values | {(.node): (. + {$instance})}' "${SCRATCH}/profile.${instance}"
+  done | jq -sc 'add // {}'
+}
+
+# Prints {NODE: PROFILE} as of the last backup, or {}.
+get_baseline() {
+  local database="$1"
+  etcdctl_timed get --print-value-only "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
+}
+
+# Stores the baseline on standard input. Compressed, one with thousands of tables fits into an etcd request.
+save_baseline() {
+  local database="$1"
+  local value
+  value=$(gzip -cn | base64 -w 0)
+  # Change: etcdctl put plan-recovery/baselines/${database}
+  run etcdctl_timed put "plan-recovery/baselines/${database}" <<<"${value}"
+}
+
+# Reads profiles, and prints them with the baseline as {profiles, baseline, rebuilt}. A node that was restored from its
+# own backups looks like an original one, so it has to be named as rebuilt.
+load_comparison() {
+  local database="$1" rebuilt="${2:-}"
+  { cat && get_baseline "${database}" </dev/null; } \
+    | jq -nc --arg rebuilt "${rebuilt}" '{profiles: input, baseline: input, $rebuilt}'
+}
+
+# == drift.sh
+# After a restore from a backup, finds the databases that were created or deleted since. Deletes nothing.
+
 # Prints the databases that are deployed but unknown to the Control Plane.
 list_unknown_databases() {
   local known deployed
   known=$(list_databases) || return
   deployed=$(list_deployed_databases) || return
-  jq -nr --arg known "${known}" --arg deployed "${deployed}" '$deployed / "\n" - $known / "\n" - [""] | unique[]'
+  jq -nr --rawfile known <(printf '%s' "${known}") --rawfile deployed <(printf '%s' "${deployed}") \
+    '$deployed / "\n" - $known / "\n" - [""] | unique[]'
 }
 
 # Prints the database of each instance on this host. A scope is DATABASE:NODE.
@@ -1154,6 +1461,9 @@ print_deletion_commands() {
   info "Only if database ${database} was deleted after the backup, run: bash recover.sh --delete-database ${database}"
 }
 
+# == patroni.sh
+# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
+
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
@@ -1178,43 +1488,15 @@ get_keys_below() {
 
 get_hold_name() { echo plan-recovery-hold; }
 
-# Prints SQL that returns the state of an instance:
-#   is_primary, timeline, position   where it is in its WAL
-#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
-#   is_replaying it has WAL left to apply, so it may hold more than it shows
-#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
-#   replicas     the instances that stream from it
-get_state_query() {
-  echo "WITH xids AS (
-      SELECT n, (n % 4294967296)::text AS id
-      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-        generate_series(next - 100000, next - 1) AS n
-      WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
-    commits AS (
-      SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
-    latest AS (
-      (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
-    SELECT jsonb_build_object(
-      'is_primary', NOT pg_is_in_recovery(),
-      'timeline', timeline,
-      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
-      'history', encode(sha256(pg_read_binary_file(
-        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
-      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
-        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
-      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
-      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
-      'has_spock', EXISTS (SELECT FROM pg_extension WHERE extname = 'spock'),
-      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
-    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline"
-}
+# == postgres.sh
+# Asks a Postgres instance what it holds.
 
-# Prints the result of a query as JSON, or null if the instance does not answer. The log then says why.
+# Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local answer error_file="${SCRATCH}/error.${instance}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
-    && jq -nc input <<<"${answer}" 2>/dev/null; then
+    && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
     return 0
   fi
   debug "could not query ${instance}: $(<"${error_file}")"
@@ -1225,38 +1507,36 @@ ask_instance() {
 # Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
 probe_commits() {
   local database="$1" instance="$2" commits="$3"
+  local sql
   if [[ "${commits}" == 'null' ]]; then
     echo null
     return
   fi
-  ask_instance "${database}" "${instance}" postgres "SELECT to_jsonb(bool_and(
-      extract(epoch FROM pg_xact_commit_timestamp(key::xid))::text IS NOT DISTINCT FROM value))
-    FROM jsonb_each_text('${commits}')"
+  sql=$(sql_has_commits commits="${commits}")
+  ask_instance "${database}" "${instance}" postgres "${sql}"
 }
 
-# What a node has received from each provider, as {PROVIDER: {...}}:
-#   lsn            the position in the provider's WAL. Spock 6 has renamed its column
-#   committed_at   the last commit according to spock.progress, which can miss the final second
-#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
-sql_progress() {
-  fill_sql "$@" <<'SQL'
-    WITH applied AS (
-      SELECT c.roident, max(c.timestamp) AS at
-      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-        generate_series(greatest(next - 100000, 3), next) AS id,
-        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-      WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
-    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
-      'lsn', greatest(coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn, o.remote_lsn)
-        - '0/0',
-      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text))
-    FROM spock.subscription s
-    JOIN spock.node n ON n.node_id = s.sub_origin
-    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
-    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
-    LEFT JOIN applied a ON a.roident = n.node_id
-SQL
+# Waits until a subscriber has applied all that a provider has committed so far, or fails. `from` and `to` are their primaries.
+catch_up() {
+  local database="$1" database_name="$2" provider="$3" from="$4" to="$5"
+  local sql position
+  sql=$(sql_sync_event)
+  # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data)
+  position=$(ask_instance "${database}" "${from}" "${database_name}" "${sql}")
+  [[ "${position}" != 'null' ]] && poll_until "${DEADLINE_FRESH}" "${to} to catch up with ${provider}" true \
+    probe_received "${database}" "${to}" "${database_name}" "${provider}" "${position}"
 }
+
+probe_received() {
+  local database="$1" instance="$2" database_name="$3" provider="$4" position="$5"
+  local sql
+  sql=$(sql_progress)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+    | jq --arg provider "${provider}" --argjson position "${position}" '.[$provider].lsn >= $position'
+}
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
 
 # Prints the services of all databases as a JSON array, or nothing if there are none.
 get_database_services() {
@@ -1313,11 +1593,7 @@ run_beside_instance() (
   local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker_retry service inspect "${instance_service}" | jq -r '.[0].Spec.TaskTemplate
-    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
-      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
-        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
-      .ContainerSpec.Image') || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
   mapfile -t options <<<"${option_lines}"
 
   exec {lock}>"${SCRATCH}/${service}.lock"
@@ -1328,7 +1604,7 @@ run_beside_instance() (
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" || status=$?
+    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
 )
@@ -1340,40 +1616,762 @@ probe_service_task() {
   echo "${state%% *}"
 }
 
+# == build-update-request.jq
+
+# Reads the spec in etcd, and prints the API's description of that $database as an update request that changes nothing.
+# GET omits secrets and rounds 8589934592 bytes to 8.6GB, which POST would reject or treat as a change.
+jq_build_update_request() {
+  jq '
+    def complete($stored):
+      if type == "object" and ($stored | type) == "object" then
+        ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .
+        | with_entries(.key as $key | .value |= complete($stored[$key]))
+      elif type == "array" and ($stored | type) == "array" then
+        [range(length) as $i | .[$i] | complete($stored[$i])]
+      elif type == "string" and ($stored | type) == "number" and endswith("B") then $stored | tostring
+      else . end;
+
+    input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
+    # These fields only apply when a node or a service is created.
+    | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
+    # Control Plane 0.7 created services without this field. Later versions require it.
+    | (.spec.services[]? | select(.connect_as == "").connect_as) = $user' "$@"
+}
+
+# == describe-task-progress.jq
+
+# Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
+# the $copied nodes, which grows with the rows and indexes that arrive there. Only the names of resources are shown,
+# because other messages quote the command lines of pgBackRest.
+jq_describe_task_progress() {
+  jq '
+    (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
+    # Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
+    | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
+      "database.peer_catchup"))]
+    | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying
+    | [($entry | values | "\(.fields.resource_type // "last message") at \(.timestamp)"),
+      (select($is_copying) | $copied[] as $node
+        | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
+        | "\($node) has written \(. / 1000000 | floor) MB")]
+    | join(", ")' "$@"
+}
+
+# == find-gaps.jq
+
+# Reads a comparison (see load_comparison), and prints what the nodes lack, as an array in the order to fix it:
+#   node, kind, text   where and what it is
+#   sql                the statement that closes the gap, on that node
+#   is_certain         the statement needs no decision
+#   is_of_rebuilt      the gap comes from rebuilding a node
+#   repair             which rows may be missing because of it
+jq_find_gaps() {
+  jq '
+    # What each node should be like. The input is {profiles, baseline, rebuilt}: see load_comparison.
+    def nodes: .profiles | keys[];
+
+    # A baseline that no node comes from is of an earlier database with the same id.
+    def drop_foreign_baseline: if any(nodes as $node | .profiles[$node].system == .baseline[$node].system; .) then .
+      else .baseline = {} end;
+
+    # A node that kept its disk is what it was before the loss. A rebuilt one is only what the Control Plane made of it.
+    def is_rebuilt($node): .profiles[$node] as $now | .baseline[$node] as $before
+      | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
+    def originals: nodes as $node | select(is_rebuilt($node) | not) | $node;
+    def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
+
+    # What the baseline has for a rebuilt node, unless the other nodes show that it has been changed on purpose since.
+    def recorded($node; part):
+      select(all(originals as $other | (.baseline[$other] | part) as $before
+        | $before == null or $before == (.profiles[$other] | part); .))
+      | .baseline[$node] | part | values;
+
+    # The nodes that a rebuilt node is modelled on where the baseline does not tell, its source first.
+    def models($node): .profiles[$node].source as $source | [originals] | sort_by(. != $source)[];
+
+    def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
+
+    def expected_sequence($node; $name):
+      [recorded($node; .sequences[$name].definition), .profiles[$node].sequences[$name].definition][0] as $definition
+      | .baseline[$node].sequences[$name] | values | .definition = $definition;
+
+
+    def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
+    def locally: "SET spock.enable_ddl_replication = off; \(.)";
+
+    # Spock chooses either default set for a partitioned table, depending on how it was created. What is replicated
+    # depends only on the sets of its partitions, but they are copied only if the parent is in some set.
+    def membership($table): . as $profile | .tables[$table] | values
+      | if $profile.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
+
+    def expect_table($node; $table): .profiles as $profiles | ($profiles[$node] | membership($table)) as $now
+      | if is_rebuilt($node) then
+          first((recorded($node; .tables[$table]) | {sets: ., is_certain: true}),
+            # A row filter often names the node that it is on.
+            ($profiles[models($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
+        else
+          [$profiles[originals] | membership($table)] as $all
+          | select($all | any(map(.set) != ($now | map(.set))))
+          | {sets: (.baseline[$node].tables[$table] // ($all | max_by(length)))}
+          | select((.sets | map(.set)) != ($now | map(.set)))
+        end
+      | select((.sets as $sets | $profiles[$node] | .tables = {($table): $sets} | membership($table)) != $now);
+
+    def table_gaps: nodes as $node | .profiles[$node].tables as $tables | ($tables | keys[]) as $table
+      | $tables[$table] as $now | expect_table($node; $table) | (.sets | map(.set) | join(", ")) as $names
+      | . + {$node, kind: "table", sql: ([
+          (($now - .sets)[] | "SELECT spock.repset_remove_table(\(.set | literal), \($table | literal), false);"),
+          ((.sets - $now)[] | "SELECT spock.repset_add_table(\(.set | literal), \($table | literal), include_partitions => false"
+            + if .columns then ", columns => ARRAY[\(.columns | map(literal) | join(", "))]" else "" end
+            + if .filter then ", row_filter => \(.filter | literal));" else ");" end)] | join(" "))}
+      + if .sets == [] then {text: "\($node) replicates \($table), which should be local"}
+        elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), and other nodes have this one"}
+        else {text: "\($node) does not replicate \($table) (\($names)) as it should"} end
+      + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
+
+    def missing_tables: nodes as $node | (nodes | select(. != $node)) as $other
+      | (.profiles[$other].tables | to_entries[] | select(.value != []).key) as $table
+      | select(.profiles[$node].tables[$table] == null)
+      | select(.baseline[$other].tables[$table] == null or .baseline[$node].tables[$table] != null)
+      | {$node, kind: "missing table", text: "\($node) has no table \($table), which \($other) replicates: create it there",
+        repair: "\($node) is missing rows of \($table), because it had no such table"};
+
+    def set_gaps: rebuilt_nodes as $node | .profiles[$node].sets as $now
+      | ([{}, .profiles[models($node)].sets, .baseline[$node].sets] | add | to_entries[])
+        as {key: $set, value: $actions}
+      | select($now[$set] != $actions)
+      | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
+        sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
+
+    # The Control Plane subscribes only to the default sets, both on a new node and to it.
+    def should_subscribe($node; $provider; $set):
+      if .baseline[$node].subscriptions[$provider] and .baseline[$provider].sets[$set] then
+        any(.baseline[$node].subscriptions[$provider].sets[]; . == $set)
+      else
+        [.profiles[originals].subscriptions[originals] | values] as $others
+        | any(.profiles[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
+      end;
+
+    def subscription_gaps: nodes as $node | (.profiles[$node].subscriptions | to_entries[]) as {key: $provider, $value}
+      | select(.profiles[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
+      | ((.profiles[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
+      | {$node, $provider, $set, kind: "subscription", is_certain: true, is_of_rebuilt: true,
+        text: "\($node) does not subscribe to the set \($set) of \($provider)",
+        sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
+        repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
+
+    # Without a baseline, the range of a lost node is unknown. The statement gives it one far above all others.
+    def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
+      | [expected_sequence($node; $name)][0] as $before
+      | [.profiles[].sequences[$name] | select(.is_called).next] as $used
+      | {$node, kind: "sequence"}
+      + if $before then
+          select(($now | is_behind($before)) or (($now.is_called | not) and $now.definition != $before.definition))
+          | {text: "the sequence \($name) on \($node) has restarted. This skips a million values after the last backup",
+            sql: ("ALTER SEQUENCE \($name) \($before.definition) RESTART; "
+              + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);" | locally)}
+        else
+          select(($now.is_called | not) and ($now.has_rows or $used != []))
+          | select(.profiles[$node].tables[$now.table // ""] != [])
+          | ([nodes] | index([$node]) + 1) as $rank
+          | ([($now | select(.table) | "(SELECT max(\(.column)) FROM \(.table))"), $used[], "0"] | join(", ")) as $highest
+          | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This starts a new one",
+            sql: ("ALTER SEQUENCE \($name) NO MAXVALUE; "
+              + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | locally)}
+        end;
+
+    def view_gaps: rebuilt_nodes as $node | (.profiles[$node].views[] | select(.is_populated | not).name) as $name
+      | select(first((.baseline[$node], .profiles[models($node)]).views[]? | select(.name == $name)).is_populated)
+      | {$node, kind: "view", is_certain: true, text: "the materialized view \($name) on \($node) is empty",
+        sql: ("REFRESH MATERIALIZED VIEW \($name);" | locally)};
+
+    def extension_gaps: rebuilt_nodes as $node
+      | (first(recorded($node; .extensions), .profiles[models($node)].extensions) - .profiles[$node].extensions)[]
+      | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
+        sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
+
+    drop_foreign_baseline | . as $comparison
+    | [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
+    | map(.node as $node | .is_of_rebuilt //= ($comparison | is_rebuilt($node)))' "$@"
+}
+
+# == has-commits.sql
+
+# Whether this instance has all the commits of another, given as {XID: TIME}. Some of Spock's own commits lose their time
+# when they are replayed, so those only need to be committed. Ids wrap around, so each is counted back from the next.
+sql_has_commits() {
+  fill_sql "$@" <<'SQL'
+    SELECT to_jsonb(bool_and(CASE
+        WHEN time IS NOT NULL THEN time::text = value
+        WHEN age BETWEEN 1 AND least(2147483647, next - 3) THEN
+          pg_xact_status((next - age)::text::xid8) IS NOT DISTINCT FROM 'committed'
+        ELSE false END))
+    FROM jsonb_each_text(:'commits'), extract(epoch FROM pg_xact_commit_timestamp(key::xid)) AS time,
+      CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next, mod(next - key::bigint, 4294967296) AS age
+SQL
+}
+
+# == instance-state.sql
+
+# The state of an instance:
+#   is_primary, timeline, position   where it is in its WAL
+#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
+#   is_replaying it has WAL left to apply, so it may hold more than it shows
+#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
+#   replicas     the instances that stream from it
+#   slots        the number of its logical replication slots
+sql_instance_state() {
+  cat <<'SQL'
+    WITH xids AS (
+        SELECT n, (n % 4294967296)::text AS id
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(next - 100000, next - 1) AS n
+        WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
+      commits AS (
+        SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
+      latest AS (
+        (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
+    SELECT jsonb_build_object(
+      'is_primary', NOT pg_is_in_recovery(),
+      'timeline', timeline,
+      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+      'history', encode(sha256(pg_read_binary_file(
+        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
+      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
+        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
+      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
+      'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
+      'has_spock', to_regclass('spock.subscription') IS NOT NULL,
+      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
+    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline
+SQL
+}
+
+# == list-stopped-instances.jq
+
+# Reads a database's tasks, oldest first, and prints the instances that were stopped and not started again. A crashed
+# instance has the same state, so only this history tells them apart. An update or an upgrade starts every instance.
+jq_list_stopped_instances() {
+  jq '
+    reduce (input[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update", "upgrade") then []
+      else . end)
+    | unique[]' "$@"
+}
+
+# == list-unhealthy-hosts.jq
+
+# Reads an update request, its database and the host entries. Prints the hosts that the update needs and that are not
+# healthy, apart from the $removed ones.
+jq_list_unhealthy_hosts() {
+  jq '
+    input as $request | input as $database | input as $hosts
+    | [($request.spec | .nodes, .services | .[]?.host_ids[]),
+      ($database | .instances, .service_instances | .[]?.host_id)]
+    | . - $removed / "," - [$hosts[] | select(.status.state == "healthy").id]
+    | unique | join(",")' "$@"
+}
+
+# == node-profile.sql
+
+# What a Spock node keeps for itself, so that no other node can be relied on to have the same. A replica returns nothing.
+#   system          identifies its Postgres cluster. A copied node has a new one, and a restored node keeps it
+#   source          the node that it was copied from, if that is still subscribed to
+#   sets            {SET: [insert, update, delete, truncate]}
+#   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
+#   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
+#   views           [{name, is_populated}] of the materialized views, in the order of their creation
+sql_node_profile() {
+  cat <<'SQL'
+    DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
+    BEGIN
+      -- pg_sequences does not show where a sequence will begin that has not been used yet.
+      FOR sequence IN
+        SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery()
+      LOOP
+        EXECUTE format('SELECT to_jsonb(s) FROM (SELECT tableoid AS id, * FROM %s) s', sequence) INTO state;
+        states := states || state;
+      END LOOP;
+      PERFORM set_config('plan.sequences', to_jsonb(states)::text, false);
+    END $$;
+    WITH relations AS (
+        SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
+        FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+        WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
+          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake')),
+      memberships AS (
+        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+          'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) GROUP BY 1),
+      consumers AS (
+        SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
+        FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
+        UNION ALL
+        SELECT objid, refobjid, refobjsubid, '' FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'),
+      sequences AS (
+        SELECT DISTINCT ON (s.oid) s.name, expression, jsonb_build_object(
+          'definition', format('INCREMENT %s MINVALUE %s MAXVALUE %s START %s', seqincrement, seqmin, seqmax, seqstart),
+          'increment', seqincrement::text, 'next', (last_value + seqincrement * is_called::int)::text,
+          'is_called', is_called, 'table', t.name, 'column', quote_ident(attname),
+          'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p') AS entry
+        FROM jsonb_to_recordset(current_setting('plan.sequences')::jsonb)
+          AS (id oid, last_value numeric, is_called boolean)
+        JOIN pg_sequence ON seqrelid = id
+        JOIN relations s ON s.oid = id
+        LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition
+          JOIN pg_attribute ON attrelid = relation AND attnum = number
+            AND atttypid = ANY ('{int2,int4,int8,numeric}'::regtype[])) ON sequence = s.oid
+        ORDER BY s.oid, t.oid),
+      subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
+      copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)
+    SELECT jsonb_build_object(
+      'node', (SELECT node_name FROM spock.local_node JOIN spock.node USING (node_id)),
+      'system', (SELECT system_identifier::text FROM pg_control_system()),
+      'source', (SELECT min(node_name::text) FROM copies WHERE sync_kind = 'f'),
+      'sets', (SELECT jsonb_object_agg(set_name,
+        ARRAY[replicate_insert, replicate_update, replicate_delete, replicate_truncate]) FROM spock.replication_set),
+      'tables', (SELECT coalesce(jsonb_object_agg(name, coalesce(sets, '[]')), '{}')
+        FROM relations LEFT JOIN memberships USING (oid) WHERE relkind IN ('r', 'p')),
+      'parents', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relkind = 'p'),
+      'partitions', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relispartition),
+      'subscriptions', (SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object('name', sub_name,
+        'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
+      'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
+        WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+      'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+      'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
+        WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
+      'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
+        WHERE relkind = 'm' ORDER BY oid),
+      'extensions', ARRAY(SELECT quote_ident(extname) FROM pg_extension),
+      'has_large_objects', EXISTS (SELECT FROM pg_largeobject_metadata))
+    WHERE NOT pg_is_in_recovery()
+SQL
+}
+
+# == plan-sequences.jq
+
+# Reads a comparison, and prints a line for each sequence of the rebuilt node that restore-sequence.sql can put right.
+# That takes a baseline and, if the sequence was in use, a column that shows how far it has got since.
+jq_plan_sequences() {
+  jq '
+    # What each node should be like. The input is {profiles, baseline, rebuilt}: see load_comparison.
+    def nodes: .profiles | keys[];
+
+    # A baseline that no node comes from is of an earlier database with the same id.
+    def drop_foreign_baseline: if any(nodes as $node | .profiles[$node].system == .baseline[$node].system; .) then .
+      else .baseline = {} end;
+
+    # A node that kept its disk is what it was before the loss. A rebuilt one is only what the Control Plane made of it.
+    def is_rebuilt($node): .profiles[$node] as $now | .baseline[$node] as $before
+      | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
+    def originals: nodes as $node | select(is_rebuilt($node) | not) | $node;
+    def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
+
+    # What the baseline has for a rebuilt node, unless the other nodes show that it has been changed on purpose since.
+    def recorded($node; part):
+      select(all(originals as $other | (.baseline[$other] | part) as $before
+        | $before == null or $before == (.profiles[$other] | part); .))
+      | .baseline[$node] | part | values;
+
+    # The nodes that a rebuilt node is modelled on where the baseline does not tell, its source first.
+    def models($node): .profiles[$node].source as $source | [originals] | sort_by(. != $source)[];
+
+    def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
+
+    def expected_sequence($node; $name):
+      [recorded($node; .sequences[$name].definition), .profiles[$node].sequences[$name].definition][0] as $definition
+      | .baseline[$node].sequences[$name] | values | .definition = $definition;
+
+
+    drop_foreign_baseline | .rebuilt as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
+    | expected_sequence($node; $name) as $before
+    | select((($now.is_called | not) or ($now | is_behind($before))) and ($now.table or ($before.is_called | not)))
+    | [.profiles[originals].sequences[$name].next // empty] as $live
+    | [(.baseline | del(.[$node]))[].sequences[$name].next // empty] as $recorded
+    | $before + ($now | {$name, table, column}) + {others: ($live + $recorded)}' "$@"
+}
+
+# == progress.sql
+
+# What a node has received from each provider, as {PROVIDER: {...}}:
+#   slot           its slot on the provider
+#   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
+#                  it, so on a replica and after a crash it is too low until the next change arrives
+#   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
+#   committed_at   the last commit according to spock.progress, which can miss the final second
+#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
+#   received_until the same, or else a time by which it has received everything
+sql_progress() {
+  cat <<'SQL'
+    WITH applied AS (
+        SELECT c.roident, max(c.timestamp) AS at
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(greatest(next - 100000, 3), next) AS id,
+          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+        WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
+    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
+      'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
+      'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
+      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
+      'received_until', coalesce(extract(epoch FROM coalesce(a.at,
+        greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
+    FROM spock.subscription s
+    JOIN spock.node n ON n.node_id = s.sub_origin
+    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
+    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
+    LEFT JOIN applied a ON a.roident = n.node_id
+SQL
+}
+
+# == swarm/list-query-options.jq
+
+# Reads an instance's service, and prints the arguments for another one on the same node, with its networks, its
+# certificates and its image.
+jq_list_query_options() {
+  jq '
+    .[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image' "$@"
+}
+
+# == sync-event.sql
+
+# Sends a message to every subscriber, and returns its position. It holds no user data.
+# Writes: a message in the WAL
+sql_sync_event() {
+  cat <<'SQL'
+    SELECT spock.sync_event() - '0/0'
+SQL
+}
+
+# ==== 11. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
+# itself has shown which one has the most commits.
+#
+# State in plan-recovery/, on disk or in etcd: quarantine
+
+# == quarantine.sh
+# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
+#
+# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
+# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
+
 # Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
 get_quarantined_instances() {
   local records
   records=$(get_keys_below plan-recovery/quarantine/) || return
   if [[ "${records}" == '{}' ]]; then return 0; fi
-  get_instances | jq -c --argjson records "${records}" '.[] | $records[.id] as $record
+  { echo "${records}" && get_instances; } | jq -c '. as $records | input[] | $records[.id] as $record
     | select($record and $record.created_at == .created_at) | . + $record'
 }
 
-# Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
-#   source_node   a survivor that has everything the others received from the lost nodes, or null
-#   findings      a sentence for each lost node on which the survivors differ or could not be compared
-jq_compare_progress() {
-  jq '
-    def names: map(.node) | join(", ");
-    def compare($lost):
-      map({node} + .progress[$lost]) | (map(.lsn) | max) as $highest
-      | map(select(.lsn == null)) as $unknown
-      # Sync events and transactions without replicated rows move the position too.
-      | [.[] | select(.lsn == $highest).last_applied | values] as $last_applied
-      | map(select(.lsn == $highest or IN(.last_applied; $last_applied[]))) as $complete
-      | if $unknown != [] then
-          {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
-        elif $complete != . then
-          (. - $complete) as $behind
-          | {incomplete: $behind, finding: (
-            "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
-            + ($behind | map("\(.node) is \($highest - .lsn) bytes of WAL behind (last commit \(.committed_at))")
-              | join("; ")))}
-        else empty end;
+# ==== 12. Replacement =================================================================================================
+# Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
+# surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
+#
+# Sets: ADDITIONS, DATABASES, JOBS
+# State in plan-recovery/, on disk or in etcd: closed, repairs, restore, retired
 
-    [compare($lost / "," | .[])] as $results
-    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}' "$@"
+# == completion.sh
+# Completes a node that the Control Plane has copied or restored. Its copy subscribes only to the default replication
+# sets, puts every table into one of them, restarts all sequences and leaves materialized views empty.
+#
+# Each step starts from what Postgres shows, so it can be repeated. Verification names what is still missing afterwards.
+
+complete_node() {
+  local database="$1" node="$2"
+  get_database "${database}" >"${SCRATCH}/completion.json" || die_unreadable "${database}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_comparison "${database}" "${node}"
+  mark_as_rebuilt "${database}" "${node}"
+  close_gaps "${database}" "${node}" extension,set,table
+  copy_own_sets "${database}" "${node}"
+  close_gaps "${database}" "${node}" subscription
+  restore_sequences "${database}" "${node}"
+  close_gaps "${database}" "${node}" view
+  report_uncopied_data "${database}" "${node}"
 }
+
+# Prints ready if every node has answered, and has copied all its tables. Writes the node's comparison to a file.
+probe_comparison() {
+  local database="$1" node="$2"
+  local comparison_file="${SCRATCH}/comparison-${node}.json"
+  get_profiles "${database}" "${SCRATCH}/completion.json" \
+    | load_comparison "${database}" "${node}" >"${comparison_file}" \
+    && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${comparison_file}" || echo unknown
+}
+
+# Prints part of the comparison that probe_comparison has written for a node.
+read_comparison() {
+  local node="$1" filter="$2"
+  jq -r "${filter}" "${SCRATCH}/comparison-${node}.json"
+}
+
+# Runs statements on the primary of a node in the comparison.
+change_node() {
+  local database="$1" node="$2" target="$3" sql="$4"
+  local name instance
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
+  instance=$(read_comparison "${node}" ".profiles[\"${target}\"].instance")
+  run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
+}
+
+# Without an entry in the baseline, the next backup would record the node as it is now, with whatever it lacks.
+mark_as_rebuilt() {
+  local database="$1" node="$2"
+  local baseline
+  baseline=$(jq_mark_as_rebuilt -c "${SCRATCH}/comparison-${node}.json")
+  if [[ -z "${baseline}" ]]; then return 0; fi
+  save_baseline "${database}" <<<"${baseline}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_comparison "${database}" "${node}"
+}
+
+# Closes the gaps of these kinds that concern a node and need no decision. One that stays open fails verification.
+close_gaps() {
+  local database="$1" node="$2" kinds="$3"
+  local batches target sql
+  batches=$(jq_find_gaps -c "${SCRATCH}/comparison-${node}.json" \
+    | jq_batch_statements -r --arg node "${node}" --arg kinds "${kinds}")
+  if [[ -z "${batches}" ]]; then return 0; fi
+  while read -r target sql; do
+    sql=$(jq -r . <<<"${sql}")
+    # Change: psql ... (the replication sets, subscriptions, extensions and materialized views that the rebuilt node had)
+    change_node "${database}" "${node}" "${target}" "${sql}" || warn_failed_statement "${database}" "${target}"
+  done <<<"${batches}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_comparison "${database}" "${node}"
+}
+
+warn_failed_statement() {
+  local database="$1" node="$2"
+  local error
+  error=$(grep -m 1 ERROR "${SCRATCH}/output") || error='no answer in time'
+  warn "a statement on node ${node} of database ${database} failed: ${error}"
+}
+
+# Copies the tables that are only in sets of the user's own. Meanwhile the node's other subscriptions wait, and the source
+# first catches up with them. So whatever the copy lacks is still to come from the node that wrote it.
+copy_own_sets() {
+  local database="$1" node="$2"
+  local order source providers provider sql
+  order=$(jq_find_gaps -c "${SCRATCH}/comparison-${node}.json" \
+    | jq_plan_table_copy -nc "${SCRATCH}/comparison-${node}.json" -)
+  if [[ -n "${order}" ]]; then
+    source=$(jq -r .source <<<"${order}")
+    providers=$(jq -r '.others[]' <<<"${order}")
+    info "Copying the tables of the user's own replication sets from ${source} to ${node} in database ${database}"
+    sql=$(sql_suspend_subscriptions order="${order}")
+    # Change: psql SELECT spock.sub_disable(...) (on the rebuilt node, until its tables are copied)
+    change_node "${database}" "${node}" "${node}" "${sql}"
+    for provider in ${providers}; do wait_until_received "${database}" "${node}" "${source}" "${provider}"; done
+    sql=$(sql_copy_tables order="${order}")
+    # Change: psql SELECT spock.sub_resync_table(...) (on the rebuilt node)
+    change_node "${database}" "${node}" "${node}" "${sql}"
+    wait_for "${DEADLINE_TASK}" "the tables of ${node} in ${database}" ready probe_comparison "${database}" "${node}"
+  fi
+  if jq -e '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/comparison-${node}.json" >/dev/null; then
+    return 0
+  fi
+  close_gaps "${database}" "${node}" subscription
+  sql=$(sql_enable_subscriptions)
+  # Change: psql SELECT spock.sub_enable(...) (on the rebuilt node)
+  change_node "${database}" "${node}" "${node}" "${sql}"
+  providers=$(read_comparison "${node}" '.profiles[.rebuilt].subscriptions | keys[]')
+  for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
+}
+
+wait_until_received() {
+  local database="$1" node="$2" subscriber="$3" provider="$4"
+  local name from to
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
+  from=$(read_comparison "${node}" ".profiles[\"${provider}\"].instance")
+  to=$(read_comparison "${node}" ".profiles[\"${subscriber}\"].instance")
+  if ! catch_up "${database}" "${name}" "${provider}" "${from}" "${to}"; then
+    die 75 "node ${subscriber} of database ${database} does not catch up with ${provider}" \
+      "check the Postgres log of ${to}, then run this script again"
+  fi
+}
+
+restore_sequences() {
+  local database="$1" node="$2"
+  local sequences sequence sql
+  sequences=$(jq_plan_sequences -c "${SCRATCH}/comparison-${node}.json")
+  if [[ -z "${sequences}" ]]; then return 0; fi
+  while read -r sequence; do
+    sql=$(sql_restore_sequence sequence="${sequence}")
+    # Change: psql ALTER SEQUENCE ... (on the rebuilt node only: its old range, after its last key)
+    change_node "${database}" "${node}" "${node}" "${sql}" || warn_failed_statement "${database}" "${node}"
+  done <<<"${sequences}"
+}
+
+# Says what no other node could give to a copy.
+report_uncopied_data() {
+  local database="$1" node="$2"
+  local name instance sql discarded findings kind text
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
+  instance=$(read_comparison "${node}" '.profiles[.rebuilt].instance')
+  sql=$(sql_discarded_changes)
+  discarded=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  findings=$(jq_describe_uncopied_data -r --argjson discarded "${discarded}" "${SCRATCH}/comparison-${node}.json")
+  if [[ -z "${findings}" ]]; then return 0; fi
+  while read -r kind text; do
+    warn "database ${database}: ${text}"
+    if [[ "${kind}" == 'repair' ]]; then add_repair_note "${database}" "${text}"; fi
+  done <<<"${findings}"
+}
+
+# == opening.sh
+# A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf. The second,
+# the opening, takes the rule out again and adds what had to wait:
+#   services   they cannot start while their node rejects them
+#   replicas   see back_up_before_replicas
+
+# The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
+get_closing_rule() { echo 'host all all all reject # closed by plan-recovery until this node is verified'; }
+
+# An older Control Plane would ignore the field. Its version is no guide, because a build from source reports none.
+can_close_nodes() { api_query /v1/openapi.json -e 'any(.. | objects; has("pg_hba_conf"))' >/dev/null; }
+
+build_first_update() {
+  local database="$1" current_file="$2"
+  local directory rule is_closing=true
+  directory=$(get_database_directory "${database}")
+  rule=$(get_closing_rule)
+  if [[ -n "${OPTIONS['--writes-paused']:-}" ]]; then is_closing=false; fi
+  jq_build_first_update -nc --arg rule "${rule}" --argjson is_closing "${is_closing}" \
+    "${directory}/record.json" "${current_file}" "${directory}/goal.json"
+}
+
+has_postponed_parts() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -se 'map(.spec | [(.nodes | map(.host_ids)), .services // []]) | .[0] != .[1]' \
+    "${directory}"/{addition,goal}.json >/dev/null
+}
+
+# Prints the closed nodes, separated by commas. The API stores a spec before it applies it, so a node also counts as
+# closed from the moment the opening is sent until it has succeeded.
+get_closed_nodes() {
+  local record_file="$1" database_file="$2"
+  local rule
+  rule=$(get_closing_rule)
+  jq -nr --arg rule "${rule}" 'input.closed as $closed
+    | [input.spec.nodes[] | select(IN(.pg_hba_conf[]?; $rule) or IN(.name; $closed[]?)).name] | join(",")' \
+    "${record_file}" "${database_file}"
+}
+
+# triage.sh and watch.sh read this file, which needs no etcd.
+show_closed_nodes() {
+  local database="$1" nodes="$2"
+  if [[ -n "${nodes}" ]]; then
+    run mkdir -p -- plan-recovery/closed
+    run tee -- "plan-recovery/closed/${database}" <<<"${nodes}"
+  elif [[ -e "plan-recovery/closed/${database}" ]]; then
+    run rm -- "plan-recovery/closed/${database}"
+  fi
+}
+
+# Prints the hosts that are up and waiting for the opening, separated by commas.
+get_postponed_hosts() {
+  local record_file="$1"
+  local up
+  up=$(list_hosts_up)
+  jq -r --arg up "${up}" '.hosts | with_entries(select(.value.is_postponed))
+    | keys | map(select(IN($up / "\n" | .[]))) | join(",")' "${record_file}"
+}
+
+needs_opening() {
+  local database="$1"
+  local directory closed postponed
+  directory=$(get_database_directory "${database}")
+  closed=$(get_closed_nodes "${directory}"/{record,request}.json)
+  postponed=$(get_postponed_hosts "${directory}/record.json")
+  [[ -n "${closed}${postponed}" ]]
+}
+
+has_unfinished_addition() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e '.copied[0] or .closed[0] or .first_backups[0]' "${directory}/record.json" >/dev/null \
+    || needs_opening "${database}"
+}
+
+describe_unfinished_addition() {
+  local database="$1"
+  local directory closed
+  directory=$(get_database_directory "${database}")
+  closed=$(get_closed_nodes "${directory}"/{record,request}.json)
+  if [[ -n "${closed}" ]]; then
+    echo "Verify node ${closed//,/, } of database ${database}, and open it to clients"
+  elif jq -e '.first_backups[0]' "${directory}/record.json" >/dev/null; then
+    echo "Take the first backups of database ${database}"
+  else
+    echo "Finish adding hosts to database ${database}"
+  fi
+}
+
+# --skip-verification is the way past a node that cannot be completed.
+complete_nodes() {
+  local database="$1" nodes="$2"
+  local directory node
+  directory=$(get_database_directory "${database}")
+  if [[ -z "${nodes}" ]] || is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then return 0; fi
+  if ! can_query_database "${directory}/database.json"; then
+    warn "Postgres accepts no query on database ${database} from ${HOST}. Check the replication sets, sequences and \
+materialized views of ${nodes//$'\n'/, } yourself"
+    return 0
+  fi
+  for node in ${nodes}; do complete_node "${database}" "${node}"; done
+}
+
+# Writes opening.json.
+plan_opening() {
+  local database="$1" hosts="$2"
+  local directory rule
+  directory=$(get_database_directory "${database}")
+  rule=$(get_closing_rule)
+  build_addition_request "${hosts}" "${directory}/record.json" <"${directory}/request.json" \
+    | jq -c --arg rule "${rule}" '(.spec.nodes[].pg_hba_conf | arrays) -= [$rule]' >"${directory}/opening.json"
+  require_valid_update "${database}" "${directory}/opening.json" '' 'run recover.sh --gone'
+}
+
+open_database() {
+  local database="$1"
+  local directory hosts closed
+  directory=$(get_database_directory "${database}")
+  hosts=$(get_postponed_hosts "${directory}/record.json")
+  closed=$(get_closed_nodes "${directory}"/{record,request}.json)
+  plan_opening "${database}" "${hosts}"
+  # When: the database has backups
+  back_up_before_replicas "${database}" "${directory}"/{request,opening}.json
+  if [[ -n "${closed}" ]]; then info "Opening node ${closed//,/, } of database ${database} to clients"; fi
+  if [[ -n "${hosts}" ]]; then info "Adding the replicas and services of database ${database}"; fi
+  # shellcheck disable=SC2016  # jq variables
+  edit_removal_record "${database}" --arg closed "${closed}" '.closed = $closed / ","'
+  # Change: POST ${RECOVERY_API}/v1/databases/${database} (opens the new nodes, and adds their replicas and services)
+  update_database "${database}" opening ''
+  report_reset_services "${database}" "${hosts}" "${directory}/opening.json"
+  forget_closed_nodes "${database}" "${hosts}"
+}
+
+forget_closed_nodes() {
+  local database="$1" complete_hosts="$2"
+  show_closed_nodes "${database}" ''
+  # shellcheck disable=SC2016  # jq variables
+  edit_removal_record "${database}" --arg hosts "${complete_hosts}" \
+    'del(.closed, (select(.update.kind == "opening") | .update), .hosts[$hosts / "," | .[]])'
+}
+
+# == progress.sh
+# Finds out whether the surviving Spock nodes received the same transactions from a lost node. Spock does not
+# forward changes, so what only one survivor received never reaches the others.
 
 # Prints {node, progress} for each given node. The progress is null if the node could not be queried.
 get_survivor_progress() {
@@ -1398,11 +2396,8 @@ get_survivor_progress() {
 # Prints ready if every node in the request has a primary on one of the request's hosts.
 probe_primaries() {
   local database="$1" request_file="$2"
-  get_database "${database}" | jq -nr --slurpfile request "${request_file}" '
-    [input.instances[]? | select(.postgres.role == "primary")] as $primaries
-    | [$request[0].spec.nodes[] | . as {$name, $host_ids}
-      | select(any($primaries[]; .node_name == $name and IN(.host_id; $host_ids[])) | not).name]
-    | if . == [] then "ready" else "no primary on \(join(", "))" end' 2>/dev/null || echo unknown
+  get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null \
+    || echo unknown
 }
 
 # Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
@@ -1445,6 +2440,9 @@ missing rows from the most complete node with pgEdge ACE (table-diff, then table
   fi
 }
 
+# == re-add.sh
+# Gives a replaced host its database nodes, replicas and supporting services back.
+
 require_host_joined() {
   local host="$1"
   local state
@@ -1458,7 +2456,7 @@ require_host_joined() {
 list_hosts_up() { jq -r '.[] | select(.status.state | IN("unreachable", "unknown") | not).id' <<<"${HOST_ENTRIES}"; }
 
 # Sets ADDITIONS to the databases that get one of the candidate hosts back, whose Patroni is missing an etcd member, or
-# that are waiting for a first backup.
+# whose addition an earlier run has not finished.
 plan_additions() {
   local candidates="$1"
   local voters database directory
@@ -1467,25 +2465,29 @@ plan_additions() {
     if is_one_of "${database}" "${RESTORATIONS[@]}"; then continue; fi
     directory=$(get_database_directory "${database}")
     plan_addition "${database}" "${candidates}" "${voters}"
-    if [[ -e "${directory}/addition.json" ]] || jq -e '.first_backups[0]' "${directory}/record.json" >/dev/null; then
+    if [[ -e "${directory}/addition.json" ]] || has_unfinished_addition "${database}"; then
       ADDITIONS+=("${database}")
     fi
   done
 }
 
-# Writes added-hosts and addition.json if the database needs an update. All of its hosts return in one.
+# Writes these files if the database needs an update:
+#   added-hosts     the hosts that return, all at once
+#   goal.json       the request with everything that they had
+#   addition.json   the part of it that can be sent now. See opening.sh
 plan_addition() {
   local database="$1" candidates="$2" voters="$3"
   local directory hosts base_file
   directory=$(get_database_directory "${database}")
-  hosts=$(jq -r --arg candidates "${candidates}" \
-    '.hosts | keys | map(select(IN($candidates / "\n" | .[]))) | join(",")' "${directory}/record.json")
+  hosts=$(jq -r --arg candidates "${candidates}" '.hosts | with_entries(select(.value.is_postponed | not))
+    | keys | map(select(IN($candidates / "\n" | .[]))) | join(",")' "${directory}/record.json")
   if [[ -z "${hosts}" ]] && ! has_outdated_etcd_members "${database}" "${voters}"; then return 0; fi
   echo "${hosts}" >"${directory}/added-hosts"
   plan_withdrawal "${database}"
   base_file=$(get_addition_base "${directory}")
   build_addition_request "${hosts}" "${directory}/record.json" <"${base_file}" \
-    | assign_new_repositories >"${directory}/addition.json"
+    | assign_new_repositories >"${directory}/goal.json"
+  build_first_update "${database}" "${base_file}" >"${directory}/addition.json"
   require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
   if has_nodes_to_copy "${database}"; then require_source_node "${database}" "${directory}/addition.json"; fi
 }
@@ -1530,7 +2532,9 @@ has_nodes_to_copy() {
   jq -e 'any(.spec.nodes[]; has("source_node"))' "${directory}/addition.json" >/dev/null 2>&1
 }
 
-require_paused_writes() {
+# A new node accepts writes before its peers subscribe to it, and those rows never replicate. So it is closed to clients
+# meanwhile, or else the applications have to pause.
+require_safe_copies() {
   local database copied=''
   for database in "${ADDITIONS[@]}"; do
     if has_nodes_to_copy "${database}"; then copied+="${copied:+, }${database}"; fi
@@ -1539,40 +2543,23 @@ require_paused_writes() {
     if has_nodes_to_follow "${database}"; then copied+="${copied:+, }${database}"; fi
   done
   if [[ -z "${copied}" ]]; then return 0; fi
+  if [[ -z "${OPTIONS['--writes-paused']:-}" ]] && can_close_nodes; then
+    warn "the new nodes of ${copied} stay closed until they are verified, but not to clients on their own hosts: \
+stop any application or connection pooler that runs there"
+    return 0
+  fi
   warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"
   if [[ -z "${OPTIONS['--writes-paused']:-}" ]]; then
-    die 78 "adding a node to ${copied} requires confirmation that writes are paused" \
+    die 78 "cannot close the new nodes of ${copied} to clients: the API shows no pg_hba_conf, which came with 0.9" \
       'pause the applications, then add --writes-paused'
   fi
 }
 
-# Adds the hosts to the request on standard input wherever the removal record had them. Everything else in the
-# current spec is kept. A node that has no other host is copied from a source node.
+# Adds the hosts to the request on standard input. Everything else in the current spec is kept.
 build_addition_request() {
   local hosts="$1" record_file="$2"
-  jq -c --arg hosts "${hosts}" --slurpfile record "${record_file}" --arg chosen "${OPTIONS['--source-node']:-}" '
-    def add_host($host; $saved; key):
-      reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
-        if any(.[]?; key == ($item | key)) then
-          map(if key == ($item | key) then .host_ids |= . + ([$host] - .) else . end)
-        else . + [$item | .host_ids = [$host]] end);
-
-    [.spec.nodes[].name] as $existing
-    | [$hosts / "," | .[] | {host: .} + $record[0].hosts[.]] as $entries
-    | reduce $entries[] as {$host, $nodes, $services} (.;
-      .spec.nodes |= add_host($host; $nodes; .name) | .spec.services |= add_host($host; $services; .service_id))
-    | [.spec.nodes[].name] as $nodes | ($nodes - $existing) as $new
-    # Hosts that were removed at different times may name different survivors.
-    | ([$entries[].source_node | select(. == null or IN($existing[]))] | unique) as $recorded
-    | (if $chosen != "" then $chosen elif $existing[1] == null then $existing[0]
-      elif $recorded[1] == null then $recorded[0] else null end) as $source
-    | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config))
-    # A new node would inherit this setting and start from an old backup.
-    | if $new != [] then del(.spec.restore_config) else . end
-    | reduce ($entries[].services[]? | select(.database_connection.target_nodes)) as $service (.;
-      (.spec.services[]? | select(.service_id == $service.service_id).database_connection.target_nodes) |= (
-        (. // []) | . + ($service.database_connection.target_nodes - . | map(select(IN($new[]))))
-        | map(select(IN($nodes[])))))'
+  jq_add_hosts -c --arg hosts "${hosts}" --slurpfile record "${record_file}" \
+    --arg chosen "${OPTIONS['--source-node']:-}"
 }
 
 require_source_node() {
@@ -1607,23 +2594,13 @@ describe_addition() {
   local directory hosts
   directory=$(get_database_directory "${database}")
   if [[ ! -e "${directory}/addition.json" ]]; then
-    echo "Take the first backups of database ${database}"
+    describe_unfinished_addition "${database}"
     return
   fi
   hosts=$(<"${directory}/added-hosts")
   if [[ -e "${directory}/removal.json" ]]; then printf '%s. ' "$(describe_removal "${database}")"; fi
   if [[ -e "${directory}/withdrawal.json" ]]; then printf 'Delete what the failed attempt has added. '; fi
-  jq -r --arg database "${database}" --arg hosts "${hosts}" '
-    ($hosts / ",") as $hosts
-    | [.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $hosts[]))
-      | if .service_id then "service \(.service_id)"
-        elif has("source_node") | not then
-          if .host_ids - $hosts == [] then "node \(.name), which an earlier run has begun" else "a replica of \(.name)" end
-        else "node \(.name), copied from \(.source_node)"
-          + if .backup_config.repositories[0] then ", with a new backup repository" else "" end end] as $parts
-    | if $hosts == [] then "Update the etcd members in the Patroni configuration of database \($database)"
-      else "Add \($hosts | join(", ")) to database \($database): \($parts | join("; "))" end' \
-    "${directory}/addition.json"
+  jq_describe_addition -r --arg database "${database}" --arg hosts "${hosts}" "${directory}/goal.json"
 }
 
 rebuild_database() {
@@ -1639,43 +2616,55 @@ rebuild_database() {
     edit_removal_record "${database}" 'del(.update)'
   fi
   if [[ -e "${directory}/addition.json" ]]; then add_database_hosts "${database}"; fi
-  # When: the database has backups
-  take_first_backups "${database}"
 }
 
 add_database_hosts() {
   local database="$1"
-  local directory hosts voters base_file added
+  local directory hosts voters base_file added rule nodes closed
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/added-hosts")
   voters=$(get_voters)
   base_file=$(get_addition_base "${directory}")
+  # When: the database has backups
+  back_up_before_replicas "${database}" "${base_file}" "${directory}/addition.json"
   # A host that somebody else has put back must survive a withdrawal.
   added=$(jq -r --arg hosts "${hosts}" '$hosts / "," - [.spec | .nodes, .services | .[]?.host_ids[]] | join(",")' \
     "${base_file}")
   if [[ "${added}" != "${hosts}" ]] && jq -e '.state == "failed"' "${directory}/database.json" >/dev/null; then
     add_repair_note "${database}" "an earlier attempt to add ${hosts} did not finish, so its copy may be incomplete"
   fi
+  rule=$(get_closing_rule)
+  nodes=$(jq_note_new_nodes -nc --arg rule "${rule}" "${directory}"/{addition,record}.json)
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --slurpfile request "${directory}/addition.json" \
-    --arg added "${added}" '.hosts[$added / "," | .[]].is_being_added = true
-    | .first_backups += [$request[0].spec.nodes[] | select(.source_node and .backup_config.repositories[0]).name]'
+  edit_removal_record "${database}" --argjson nodes "${nodes}" --arg added "${added}" \
+    '.hosts[$added / "," | .[]].is_being_added = true | . + $nodes'
+  closed=$(jq -r '.closed[]' <<<"${nodes}")
+  show_closed_nodes "${database}" "${closed}"
   # Without force_update, instances whose spec is unchanged keep their old list of etcd members.
   # Change: POST ${RECOVERY_API}/v1/databases/${database}?force_update=true
   update_database "${database}" addition force_update=true
-  report_reset_services "${database}" "${hosts}"
+  record_addition "${database}" "${hosts}" "${voters}"
+}
+
+# Forgets the hosts that have everything back. The others wait for the opening.
+record_addition() {
+  local database="$1" hosts="$2" voters="$3"
+  local directory complete=''
+  directory=$(get_database_directory "${database}")
+  if ! has_postponed_parts "${database}"; then complete="${hosts}"; fi
+  report_reset_services "${database}" "${complete}" "${directory}/addition.json"
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --arg hosts "${hosts}" --arg voters "${voters}" --arg moved "${MOVES}" \
-    'del(.update, .hosts[$hosts / "," | .[]]) | .voters = $voters / "\n" | .moved = $moved / "\n"'
+  edit_removal_record "${database}" --arg hosts "${hosts}" --arg complete "${complete}" --arg voters "${voters}" \
+    --arg moved "${MOVES}" '.hosts[$hosts / "," | .[]] |= del(.is_being_added) + {is_postponed: true}
+    | del(.update, .hosts[$complete / "," | .[]]) | .voters = $voters / "\n" | .moved = $moved / "\n"'
 }
 
 # An MCP server keeps its tokens and users on its host's disk, and the API takes new ones only for a new service.
 report_reset_services() {
-  local database="$1" hosts="$2"
-  local directory services
-  directory=$(get_database_directory "${database}")
+  local database="$1" hosts="$2" request_file="$3"
+  local services
   services=$(jq -r --arg hosts "${hosts}" '[.spec.services[]? | select(.service_type == "mcp")
-    | "\(.service_id) on \(.host_ids[] | select(IN($hosts / "," | .[])))"] | join(", ")' "${directory}/addition.json")
+    | "\(.service_id) on \(.host_ids[] | select(IN($hosts / "," | .[])))"] | join(", ")' "${request_file}")
   if [[ -n "${services}" ]]; then
     warn "database ${database}: service ${services} has lost its tokens and users. Create them again"
   fi
@@ -1687,15 +2676,12 @@ list_missing_redundancy() {
   local retired
   retired=$(etcdctl_timed get --prefix --keys-only plan-recovery/retired/) || return
   get_removal_record "${database}" "${database_file}" \
-    | jq -r --slurpfile database "${database_file}" --arg voters "${voters}" --arg retired "${retired}" '
-      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
-      | (($removed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
-          | "\(.) was removed: once it has joined again, run bash recover.sh here"),
-        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
-          | "Patroni does not know etcd member \(.): run bash recover.sh here"),
-        (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
-          | "\(.) has no backup yet: run bash recover.sh here")'
+    | jq_list_missing_redundancy -r --slurpfile database "${database_file}" --arg voters "${voters}" \
+      --arg retired "${retired}"
 }
+
+# == removal.sh
+# Removes a permanently lost host from its databases and from the cluster.
 
 # The API also removes a host that is running, so this is checked here: at first, and again before each removal.
 require_hosts_down() {
@@ -1780,26 +2766,28 @@ wait_for_primaries() {
 # Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
 build_removal_request() {
   local hosts="$1"
-  jq -c --arg hosts "${hosts}" '
-    (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts / "," | select(.host_ids != []))
-    | [.spec.nodes[].name] as $nodes
-    | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))'
+  jq_remove_hosts -c --arg hosts "${hosts}"
 }
 
-# Adds an entry to record.json for each host that is leaving. After a failed update the spec no longer lists them, so a
-# retry keeps the first entries.
+# Adds an entry to record.json for each host that is leaving.
 plan_removal_record() {
-  local directory="$1"
-  local hosts voters record
+  local database="$1"
+  local directory hosts voters record
+  directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
   voters=$(get_voters)
-  record=$(jq -nc --arg hosts "${hosts}" --arg voters "${voters}" '
-    input as {$spec} | input as {$instances} | input as {$source_node} | input | .voters = $voters / "\n"
-    | reduce ($spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))) as $host (.;
-      .hosts[$host] = {nodes: $spec.nodes, services: $spec.services, $source_node,
-        instances: [$instances[]? | select(.host_id == $host).id]})' \
-    "${directory}"/{request,database,comparison,record}.json)
+  get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
+  record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg voters "${voters}" \
+    "${directory}"/{with-ports,database,comparison,record}.json)
   echo "${record}" >"${directory}/record.json"
+}
+
+# Prints request.json with the ports that the Control Plane has chosen, which it forgets with their instances.
+get_request_with_ports() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  get_database_resources "${database}" | jq_keep_ports -nc "${directory}/request.json" -
 }
 
 # Prints the nodes that have no host left in removal.json, separated by commas.
@@ -1830,7 +2818,7 @@ remove_database_hosts() {
   require_hosts_down "${others}"
   findings=$(jq -r '.findings[]' "${directory}/comparison.json")
   if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
-  plan_removal_record "${directory}"
+  plan_removal_record "${database}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
   update_database "${database}" removal "remove_host=${hosts//,/'&remove_host='}"
   edit_removal_record "${database}" 'del(.update)'
@@ -1843,17 +2831,29 @@ add_repair_note() {
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
 }
 
+# == repositories.sh
+# pgBackRest keeps a node's backups in BASE_PATH/databases/DATABASE/REPOSITORY_ID/NODE, and refuses to share that place
+# with another Postgres cluster. So a rebuilt node gets a new repository id, and the old backups stay where they are.
+
 # Gives each node of the request on standard input that is copied or restored its own backup settings, with new ids.
 # A failed attempt leaves its stanza behind, so every attempt has other ids.
 assign_new_repositories() {
   local now
   now=$(date -u +%Y%m%d-%H%M%S)
-  jq -c --arg now "${now}" '
-    def renamed: [to_entries[] | .value + {id: "rebuilt-\($now)-\(.key + 1)"}];
-    .spec.backup_config as $inherited | has("id") as $is_creation
-    | (.spec.nodes[] | select($is_creation or has("source_node"))) |= (
-      (.backup_config // $inherited) as $config
-      | if $config.repositories[0] then .backup_config = ($config | .repositories |= renamed) else . end)'
+  jq_assign_new_repositories -c --arg now "${now}"
+}
+
+# Control Plane 0.10 refuses to back up a node unless the instance whose id sorts first is its primary. So a node gets
+# its first backup before a request gives it a replica.
+back_up_before_replicas() {
+  local database="$1" current_file="$2" request_file="$3"
+  local directory
+  directory=$(get_database_directory "${database}")
+  if jq -ne 'input.first_backups as $nodes | input.spec.nodes as $current | any(input.spec.nodes[]; . as $node
+    | any($current[]; .name == $node.name and IN(.name; $nodes[]?) and $node.host_ids - .host_ids != []))' \
+    "${directory}/record.json" "${current_file}" "${request_file}" >/dev/null; then
+    take_first_backups "${database}"
+  fi
 }
 
 # Until its first backup, the WAL that a node archives cannot be restored.
@@ -1889,6 +2889,7 @@ start_first_backup() {
   directory=$(get_database_directory "${database}")
   task=$(jq -r --arg node "${node}" '.backup_tasks[$node] // empty' "${directory}/record.json")
   if [[ -z "${task}" ]]; then
+    warn_if_replica_sorts_first "${database}" "${node}"
     echo '{"type": "full"}' >"${directory}/backup.json"
     if ((running > 0)); then query='?force=true'; fi
     # Change: POST ${RECOVERY_API}/v1/databases/${database}/nodes/<node>/backups...
@@ -1898,6 +2899,22 @@ start_first_backup() {
   fi
   echo "${task}"
 }
+
+# This is left after a failover, or by a release that added the replicas first. See back_up_before_replicas.
+warn_if_replica_sorts_first() {
+  local database="$1" node="$2"
+  local directory replica
+  directory=$(get_database_directory "${database}")
+  replica=$(jq -r --arg node "${node}" '.instances | map(select(.node_name == $node)) | min_by(.id)
+    | select(.postgres.role == "replica").id' "${directory}/status.json")
+  if [[ -z "${replica}" ]]; then return 0; fi
+  warn "Control Plane 0.10 backs up ${node} only while ${replica} is its primary. If it refuses, send \
+{\"candidate_instance_id\": \"${replica}\"} to POST /v1/databases/${database}/nodes/${node}/switchover"
+}
+
+# == restoration.sh
+# Creates a database that has lost every node again, from its pgBackRest repository. Only one node is restored, and
+# the others are then added from it: nodes that are restored separately do not hold the same rows.
 
 list_requested_restorations() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
@@ -1912,6 +2929,9 @@ has_nodes_to_follow() {
     | any(input.request.spec.nodes[] | select(.name != $restored).host_ids[]; IN($registered / "\n" | .[]))' \
     "${directory}"/{creation,order}.json >/dev/null
 }
+
+# == updates.sh
+# Updates databases through the API: several at a time, and each update only once.
 
 # Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
 start_job() {
@@ -1948,7 +2968,7 @@ wait_for_jobs() {
 }
 
 # Sends a request and waits for its task. An update can outlast the script, so the next run waits for the same one.
-# The kind is removal, addition or withdrawal. The note stays in the record until the caller deletes it.
+# The kind is removal, addition, withdrawal or opening. The note stays in the record until the caller deletes it.
 update_database() {
   local database="$1" kind="$2" query="$3"
   local directory task
@@ -2013,7 +3033,7 @@ note_update() {
 #   superseded           it failed, and somebody else has updated the database since
 get_noted_update() {
   local database="$1"
-  local directory note updates task released=false
+  local directory note updates task is_superseded released=false
   directory=$(get_database_directory "${database}")
   note=$(jq -c '.update // empty' "${directory}/record.json")
   if [[ -z "${note}" ]]; then return 0; fi
@@ -2022,14 +3042,10 @@ get_noted_update() {
   task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}")
   if [[ -z "${task}" ]]; then return 0; fi
   if is_released "${database}"; then released=true; fi
-  # shellcheck disable=SC2016  # jq variables
-  api_query "/v1/databases/${database}/tasks/${task}" -c --argjson note "${note}" --arg task "${task}" \
-    --argjson updates "${updates}" --argjson released "${released}" '
-    ($note.status // .status) as $status | $note + {$task, outcome: (
-      if $status == "completed" then "completed"
-      elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
-      elif any($updates[]; .status == "completed") then "superseded"
-      else "failed" end)}'
+  is_superseded=$(jq 'any(.status == "completed")' <<<"${updates}")
+  api_get "/v1/databases/${database}/tasks/${task}" \
+    | jq_judge_update -nc --argjson note "${note}" --arg task "${task}" \
+      --argjson is_superseded "${is_superseded}" --argjson released "${released}"
 }
 
 # Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.
@@ -2038,10 +3054,7 @@ find_update_to_resume() {
   local directory update
   directory=$(get_database_directory "${database}")
   update=$(get_noted_update "${database}") || die_unreadable "${database}"
-  jq -nr --argjson update "${update:-null}" --arg kind "${kind}" '
-    def placement: [.spec | .nodes, .services | .[]? | [.name // .service_id, (.host_ids | sort)]] | sort;
-    select((input | placement) == (input | placement))
-    | $update | select(.kind == $kind and IN(.outcome; "running", "completed")).task' \
+  jq_find_update_to_resume -nr --argjson update "${update:-null}" --arg kind "${kind}" \
     "${directory}/request.json" "${directory}/${kind}.json"
 }
 
@@ -2067,137 +3080,397 @@ release_database() {
   run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
 }
 
-# Prints jq definitions that judge one node's instances. Each finding has a text and one of these kinds:
-#   problem      it is broken
-#   unknown      it could not be verified
-#   excused      it could not be verified, for a reason that the operator knows of
-# A finding with `repair` also means that rows may be missing, even after its cause has been fixed. One that
-# `is_final` is reported at once, because waiting could only hide it.
-get_instance_rules() {
-  # shellcheck disable=SC2016  # jq variables
-  printf '%s\n' '
-    def problem($text): {kind: "problem", $text};
-    def unknown($text): {kind: "unknown", $text};
-    def excused($text): {kind: "excused", $text};
-    def listed($ids): IN(.id; $ids / "\n" | .[]);
+# == add-hosts.jq
 
-    def judge_silence($has_primary):
-      if listed($quarantined) then problem("\(.id) is waiting for its data to be checked: run bash recover.sh on \(.host_id)")
-      elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
-      elif listed($failed) then excused("\(.id) had failed before the recovery")
-      elif listed($lost) and $has_primary then
-        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --writes-paused")
-      elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
-      elif .status | IN("available", "backing_up") then
-        unknown("could not query \(.id) from \($host): plan-recovery/log says why")
-      else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
+# Adds $hosts to a request wherever the removal $record had them. A node that has no other host is copied from the
+# $chosen node, or else from the most complete survivor.
+jq_add_hosts() {
+  jq '
+    def add_host($host; $saved; key):
+      reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
+        if any(.[]?; key == ($item | key)) then
+          map(if key == ($item | key) then .host_ids |= . + ([$host] - .) else . end)
+        else . + [$item | .host_ids = [$host]] end);
 
-    def judge_replica($primary):
-      if .is_contained == false then
-        problem("\(.id) has commits that its primary \($primary.id) lacks: see Databases in the manual")
-        + {is_final: true, repair: "\(.id) had commits that its primary \($primary.id) lacked"}
-      elif IN(.id; $primary.state.replicas[]) | not then
-        problem("\(.id) does not stream from \($primary.id): check Patroni on \(.host_id)")
-      elif .has_caught_up == false then problem("\(.id) lacks the latest commits of \($primary.id): it may be catching up")
-      elif .is_contained and .has_caught_up then empty
-      else unknown("could not compare the commits of \(.id) and \($primary.id)") end;
-
-    def judge_archiving:
-      if .state.is_archiving | not then problem("\(.id) has backups, but its archive_command does not run pgBackRest")
-      elif .archived == false then problem("\(.id) cannot archive its WAL: check its Postgres log and its repository")
-      elif .archived then empty
-      else unknown("could not tell whether \(.id) archives its WAL") end;'
+    [.spec.nodes[].name] as $existing
+    | [$hosts / "," | .[] | {host: .} + $record[0].hosts[.]] as $entries
+    | reduce $entries[] as {$host, $nodes, $services} (.;
+      .spec.nodes |= add_host($host; $nodes; .name) | .spec.services |= add_host($host; $services; .service_id))
+    | [.spec.nodes[].name] as $nodes | ($nodes - $existing) as $new
+    # Hosts that were removed at different times may name different survivors.
+    | ([$entries[].source_node | select(. == null or IN($existing[]))] | unique) as $recorded
+    | (if $chosen != "" then $chosen elif $existing[1] == null then $existing[0]
+      elif $recorded[1] == null then $recorded[0] else null end) as $source
+    | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config))
+    # A new node would inherit this setting and start from an old backup.
+    | if $new != [] then del(.spec.restore_config) else . end
+    | reduce ($entries[].services[]? | select(.database_connection.target_nodes)) as $service (.;
+      (.spec.services[]? | select(.service_id == $service.service_id).database_connection.target_nodes) |= (
+        (. // []) | . + ($service.database_connection.target_nodes - . | map(select(IN($new[], $record[0].closed[]?))))
+        | map(select(IN($nodes[])))))' "$@"
 }
 
-# Prints jq definitions that judge the replication between primaries.
-get_replication_rules() {
-  # shellcheck disable=SC2016  # jq variables
-  printf '%s\n' '
-    def judge_subscription($provider; $had_failed):
-      $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
-      | "replication from \($from) to \($to)" as $subject
-      | if all(., $provider; .state.has_spock) | not then problem("\($subject) is missing, because Spock is not installed")
-        elif .spock and $subscription == null then
-          if $had_failed then excused("\($subject) is missing") else problem("\($subject) is missing: update the database") end
-        elif .spock and .received and $provider.spock and $provider.sync_event | not then unknown("could not test \($subject)")
-        elif IN($subscription.slot; $provider.spock.slots[]) | not then
-          problem("\($subject) is down, because \($from) has no slot \($subscription.slot): see Databases in the manual")
-          + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
-        elif .spock.progress[$from].lsn > $provider.sync_event then
-          problem("\($to) is ahead of the WAL of \($from), and skips its changes: see Databases in the manual")
-          + {is_final: true, repair: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"}
-        elif .received[$from].lsn < $provider.first_sync_event then
-          problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
-        else {kind: "proven"} end;
+# == assign-new-repositories.jq
 
-    # A table that is replicated anywhere must be in the same sets everywhere.
-    def judge_tables:
-      map(select(.spock)) | ([.[].spock.tables[]] | unique) as $all
-      | .[] | .node_name as $node | ($all - .spock.tables) | select(. != [])
-      | (.[:3] | map("\(.name) (\(.set))") | join(", ")) + (if length > 3 then " and \(length - 3) more" else "" end)
-      | problem("\($node) does not replicate \(.) as other nodes do: see spock.tables, and spock.repset_add_table")
-        + {repair: "other nodes may be missing rows of \($node), which did not replicate \(.)"};'
+# Gives each node of a request that is copied or restored its own backup settings, with repositories named after $now.
+# A path in custom_options replaces the one that contains the id, so it needs the new name too.
+jq_assign_new_repositories() {
+  jq '
+    def rename($id):
+      .id = $id
+      | (.custom_options | objects) |= with_entries(
+        if .key | test("^(repo[0-9]+-)?path$") | not then .
+        else .value |= (sub("(-rebuilt-[-0-9]+)?/*$"; "") | if . == "" then "/" else . end) + "-\($id)" end);
+
+    .spec.backup_config as $inherited | has("id") as $is_creation
+    | (.spec.nodes[] | select($is_creation or has("source_node"))) |= (
+      (.backup_config // $inherited) as $config
+      | if $config.repositories[0] | not then .
+        else .backup_config = ($config | .repositories |= [to_entries[] | .key as $i | .value | rename("rebuilt-\($now)-\($i + 1)")])
+        end)' "$@"
 }
 
-# Reads a database and then its evidence, and prints its row of the table. Each argument lists ids, one per line.
-assess_database() {
-  local failed_before="$1" stopped="$2" lost="$3" quarantined="$4" held="$5"
-  local rules
-  rules=$(get_instance_rules && get_replication_rules)
-  # shellcheck disable=SC2016  # jq variables
-  jq -nc --arg failed "${failed_before}" --arg stopped "${stopped}" --arg lost "${lost}" \
-    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${rules}"'
-    def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
-    def texts($kind): map(select(.kind == $kind).text);
+# == batch-statements.jq
 
-    input | . as $database | input as $evidence
-    | [.instances[]? | {id, host_id, node_name, error, status: .state} + $evidence[.id]] as $instances
-    | ($instances | map(select(.state.is_primary))) as $primaries
-    | (.state == "failed" and listed($failed)) as $had_failed
-    | [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)
-      | judge_subscription($provider; $had_failed)] as $subscriptions
-    | [$instances[] | select(.state and (.state.is_primary | not)) | .node_name as $node
-      | first($primaries[] | select(.node_name == $node)) as $primary | [judge_replica($primary)]] as $replicas
-
-    | def judge_node:
-        .name as $node | ($instances | map(select(.node_name == $node))) as $members
-        | ($primaries | map(select(.node_name == $node))) as $own
-        | if {id: "\($database.id):\($node)"} | listed($held) then
-            problem("\($node) is held without a primary: run bash recover.sh, which says what it is waiting for")
-          elif $members == [] and $had_failed then empty
-          elif ($own | length) > 1 or ($own == [] and all($members[]; .state)) then
-            problem("\($node) has \($own | length) primaries: check patronictl list on its hosts")
-          elif $own == [] and any($members[]; .state) then unknown("no instance of \($node) that answers is a primary")
-          elif .backup_config // $database.spec.backup_config then $own[] | judge_archiving
-          else empty end;
-      # Since Control Plane 0.11, a stopped instance makes its database degraded.
-      def judge_status:
-        if $had_failed then excused("the database had failed before the recovery")
-        elif .state == "available" or (.state == "degraded" and any($instances[]; .state | not)) then
-          .service_instances[]? | select(.state != "running")
-          | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
-        else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
-
-    [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
-      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries | judge_tables)] as $findings
-    | (.spec.nodes | length) as $nodes
-    | {
-      id,
-      primaries: ($primaries | length | ratio($nodes)),
-      replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
-      replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
-      down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
-      problems: ($findings | texts("problem")),
-      unknowns: ($findings | texts("unknown")),
-      excuses: ($findings | texts("excused")),
-      is_final: any($findings[]; .is_final),
-      new_repairs: [$findings[].repair | values]
-    }'
+# Reads gaps, and prints those of $kinds that concern $node and are certain, as lines of a node and SQL in a JSON string.
+# Tables come many at a time. Anything else comes alone, because it may be slow or fail.
+jq_batch_statements() {
+  jq '
+    map(select(.is_certain and any(.node, .provider; . == $node) and IN(.kind; $kinds / "," | .[])))
+    | to_entries | group_by(if .value.kind == "table" then [1, (.key / 50 | floor)] else [0, .key] end)[]
+    | map(.value) | "\(.[0].node) \(map(.sql) | join(" ") | tojson)"' "$@"
 }
+
+# == build-first-update.jq
+
+# Reads a removal record, the current spec, and the request that gives some hosts everything back. Prints the part of that
+# request that can be sent first. If $is_closing, each new node gets $rule ahead of the user's own rules.
+jq_build_first_update() {
+  jq '
+    input as $record | input.spec as $current | input
+    | .spec.nodes |= map(.name as $name
+      | if has("source_node") then
+          if $is_closing then .pg_hba_conf = [$rule] + ((.pg_hba_conf // []) - [$rule])
+          else (.pg_hba_conf | arrays) -= [$rule] end
+          | if .backup_config.repositories[0] then .host_ids |= .[:1] else . end
+        elif IN($record.copied[]?; $name) and IN($record.first_backups[]?; $name) then
+          .host_ids = ($current.nodes[] | select(.name == $name).host_ids)
+        else . end)
+    | if any(.spec.nodes[]; IN(.pg_hba_conf[]?; $rule)) then .spec.services = $current.services else . end' "$@"
+}
+
+# == compare-progress.jq
+
+# Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
+#   source_node   a survivor that has everything the others received from the lost nodes, or null
+#   findings      a sentence for each lost node on which the survivors differ or could not be compared
+jq_compare_progress() {
+  jq '
+    def names: map(.node) | join(", ");
+    # Commit times are exact. Positions are not: sync events and transactions without replicated rows move them too.
+    def find_complete:
+      if all(.last_applied) then
+        (map(.last_applied | tonumber) | max) as $last | map(select(.last_applied | tonumber == $last))
+      else
+        (map(.lsn) | max) as $highest | [.[] | select(.lsn == $highest).last_applied | values] as $last
+        | map(select(.lsn == $highest or IN(.last_applied; $last[])))
+      end;
+    def compare($lost):
+      map({node} + .progress[$lost] | .lsn = ([.lsn, .recorded_lsn] | max))
+      | map(select(.lsn == null)) as $unknown | find_complete as $complete | ($complete | map(.lsn) | max) as $highest
+      | def distance: if .lsn < $highest then "\($highest - .lsn) bytes of WAL behind" else "behind" end;
+      if $unknown != [] then
+          {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
+        elif $complete != . then
+          (. - $complete) as $behind
+          | {incomplete: $behind, finding: (
+            "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
+            + ($behind | map("\(.node) is \(distance) (last commit \(.committed_at))")
+              | join("; ")))}
+        else empty end;
+
+    [compare($lost / "," | .[])] as $results
+    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}' "$@"
+}
+
+# == copy-tables.sql
+
+# Subscribes to the sets of an order of plan-table-copy.jq, and has Spock copy their tables, which are empty here.
+# Writes: spock.sub_add_repset and spock.sub_resync_table
+sql_copy_tables() {
+  fill_sql "$@" <<'SQL'
+    SELECT ARRAY(SELECT spock.sub_add_repset(subscription, each) FROM unnest(sets) AS each),
+      ARRAY(SELECT spock.sub_resync_table(subscription, each, truncate => false) FROM unnest(tables) AS each)
+    FROM jsonb_to_record(:'order') AS (subscription name, sets name[], tables regclass[])
+SQL
+}
+
+# == describe-addition.jq
+
+# Reads the request that adds $hosts to $database, and says what they get.
+jq_describe_addition() {
+  jq '
+    ($hosts / ",") as $hosts
+    | [.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $hosts[]))
+      | if .service_id then "service \(.service_id)"
+        elif has("source_node") | not then
+          if .host_ids - $hosts == [] then "node \(.name), which an earlier run has begun" else "a replica of \(.name)" end
+        else "node \(.name), copied from \(.source_node)"
+          + if .backup_config.repositories[0] then ", with a new backup repository" else "" end end] as $parts
+    | if $hosts == [] then "Update the etcd members in the Patroni configuration of database \($database)"
+      else "Add \($hosts | join(", ")) to database \($database): \($parts | join("; "))" end' "$@"
+}
+
+# == describe-primaries.jq
+
+# Reads a database. Prints ready, or the nodes of the $request that have no primary on one of its hosts.
+jq_describe_primaries() {
+  jq '
+    [input.instances[]? | select(.postgres.role == "primary")] as $primaries
+    | [$request[0].spec.nodes[] | . as {$name, $host_ids}
+      | select(any($primaries[]; .node_name == $name and IN(.host_id; $host_ids[])) | not).name]
+    | if . == [] then "ready" else "no primary on \(join(", "))" end' "$@"
+}
+
+# == describe-readiness.jq
+
+# Reads a database and then a comparison of its nodes. Prints ready, or what complete_node has to wait for.
+jq_describe_readiness() {
+  jq '
+    input as $database | input as {$profiles, $rebuilt}
+    | ([$database.spec.nodes[].name] - ($profiles | keys)) as $silent
+    | if $silent != [] then "no primary of \($silent | join(", ")) answers"
+      elif $profiles[$rebuilt].syncing != [] then "copying \($profiles[$rebuilt].syncing[0])"
+      else "ready" end' "$@"
+}
+
+# == describe-uncopied-data.jq
+
+# Reads a comparison, and prints what a copied node does not have, each as a line that starts with `repair` or `note`.
+# $discarded is the result of discarded-changes.sql.
+jq_describe_uncopied_data() {
+  jq '
+    def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
+
+    .rebuilt as $node | .baseline[$node] as $before | .profiles as $profiles | $profiles[$node] | select(.source)
+    | (.tables | map_values(select(. == [])) | keys | select(. != [])
+        | "note the rows of \(list) were only on the lost \($node), because no other node replicates them"),
+      (select((.has_large_objects | not) and first($before, $profiles[.source] | .has_large_objects | values))
+        | "repair \($node) has no large objects, which Spock does not copy: take them from a backup with pg_dump --large-objects"),
+      (if $discarded == null then "repair could not tell whether \($node) has discarded changes: see spock.exception_log"
+        else $discarded | select(. != [])
+          | "repair \($node) has discarded changes to \(list): see spock.exception_log and spock.resolutions" end)' "$@"
+}
+
+# == discarded-changes.sql
+
+# The tables whose changes a copied node has discarded: after an error, or because a row that it had just copied looked
+# newer than an update that was committed during the copy.
+sql_discarded_changes() {
+  cat <<'SQL'
+    SELECT coalesce(jsonb_agg(name), '[]') FROM (
+      SELECT coalesce(table_schema || '.' || table_name, 'unknown tables') FROM spock.exception_log
+      UNION
+      SELECT relname FROM spock.resolutions
+      WHERE conflict_type LIKE 'update%' AND conflict_resolution = 'keep_local' AND local_timestamp > remote_timestamp
+        AND relname IN (SELECT sync_nspname || '.' || sync_relname FROM spock.local_sync_status WHERE sync_kind = 'd')
+      LIMIT 10) AS tables (name)
+SQL
+}
+
+# == enable-subscriptions.sql
+
+# Starts the subscriptions that suspend-subscriptions.sql has stopped.
+# Writes: spock.sub_enable
+sql_enable_subscriptions() {
+  cat <<'SQL'
+    SELECT spock.sub_enable(sub_name) FROM spock.subscription WHERE NOT sub_enabled
+SQL
+}
+
+# == find-update-to-resume.jq
+
+# Reads the current spec and a request. Prints the task of the noted $update if that has sent the same, and has not failed.
+jq_find_update_to_resume() {
+  jq '
+    def placement: [.spec | .nodes, .services | .[]? | [.name // .service_id, (.host_ids | sort)]] | sort;
+
+    select((input | placement) == (input | placement))
+    | $update | select(.kind == $kind and IN(.outcome; "running", "completed")).task' "$@"
+}
+
+# == judge-update.jq
+
+# Reads the task of an update, and prints the $note on that update with its outcome. See get_noted_update.
+jq_judge_update() {
+  jq '
+    input | ($note.status // .status) as $status | $note + {$task, outcome: (
+      if $status == "completed" then "completed"
+      elif ($status | IN("pending", "running")) and ($note.released or ($released | not)) then "running"
+      elif $is_superseded then "superseded"
+      else "failed" end)}' "$@"
+}
+
+# == keep-ports.jq
+
+# Reads a request and the database's resources. Replaces each port 0, which means any free port, with the one in use.
+# A spec has one port for all instances of a node or a service, so that of the first host is taken.
+jq_keep_ports() {
+  jq '
+    input as $request | input as $resources | $request
+    | .spec.nodes |= map(. as $node
+      | first($resources["database.instance"][]?.spec
+        | select(($node.port // $request.spec.port) == 0 and .node_name == $node.name and .host_id == $node.host_ids[0])
+        | select(.port > 0) | $node + {port}) // $node)
+    | (.spec.services | arrays) |= map(. as $service
+      | first($resources["swarm.service_instance_spec"][]?
+        | select($service.port == 0 and .service_spec.service_id == $service.service_id)
+        | select(.host_id == $service.host_ids[0] and .port > 0) | $service + {port}) // $service)' "$@"
+}
+
+# == list-missing-redundancy.jq
+
+# Reads the removal record of $database, and prints what is left to do.
+jq_list_missing_redundancy() {
+  jq '
+    ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
+    | (.hosts | with_entries(select(.value.is_postponed)) | keys) as $postponed
+    | (($removed - $postponed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
+        | "\(.) was removed: once it has joined again, run bash recover.sh here"),
+      ($postponed[] | "\(.) is waiting for its replicas or services: run bash recover.sh here"),
+      (select(.voters) | ($voters / "\n" - .voters - $removed)[]
+        | "Patroni does not know etcd member \(.): run bash recover.sh here"),
+      (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
+        | "\(.) has no backup yet: run bash recover.sh here")' "$@"
+}
+
+# == mark-as-rebuilt.jq
+
+# Reads a comparison, and prints a baseline in which the rebuilt node has an entry, or nothing if it has one. A baseline
+# counts only if some node comes from it, so the source gets an entry too.
+jq_mark_as_rebuilt() {
+  jq '
+    .profiles[.rebuilt].source as $source | select($source and .baseline[.rebuilt] == null)
+    | {($source): (.profiles[$source] | {system})} + .baseline + {(.rebuilt): {system: "unknown"}}' "$@"
+}
+
+# == note-new-nodes.jq
+
+# Reads a request and a removal record. Prints the record's lists of nodes as they are once the request has been sent.
+jq_note_new_nodes() {
+  jq '
+    input.spec.nodes as $nodes | ($nodes | map(select(.source_node))) as $new | input
+    | def earlier: (. // []) - [$new[].name] | map(select(IN($nodes[].name)));
+    {
+      copied: ((.copied | earlier) + [$new[].name]),
+      closed: ((.closed | earlier) + [$nodes[] | select(IN(.pg_hba_conf[]?; $rule)).name] | unique),
+      first_backups: ((.first_backups | earlier) + [$new[] | select(.backup_config.repositories[0]).name])
+    }' "$@"
+}
+
+# == plan-table-copy.jq
+
+# Reads a comparison and then its gaps. If the rebuilt node does not subscribe to a set of its source yet, prints:
+#   source, others       its providers
+#   subscription, sets   the subscription to the source, and what it lacks
+#   tables               those that only these sets replicate. Partitions are copied with their parent
+jq_plan_table_copy() {
+  jq '
+    input as {$profiles, $rebuilt} | $profiles[$rebuilt] as {$source, $subscriptions, $tables}
+    | [input[] | select(.kind == "subscription" and .node == $rebuilt and .provider == $source).set] as $sets
+    | select($sets != []) | $subscriptions[$source] as $subscription
+    | {$source, others: (($subscriptions | keys) - [$source]), subscription: $subscription.name, $sets,
+      tables: [$profiles[$source] | .partitions as $partitions | .tables | to_entries[]
+        | select($tables[.key] and ($partitions[.key] | not))
+        | select(IN(.value[].set; $sets[]) and (IN(.value[].set; $subscription.sets[]) | not)).key]}' "$@"
+}
+
+# == record-removed-hosts.jq
+
+# Reads a database's request, its description, the comparison of its survivors and its removal record. Prints the record
+# with an entry for each of $hosts. After a failed update the spec no longer lists them, so a retry keeps the first entries.
+jq_record_removed_hosts() {
+  jq '
+    input as {$spec} | input as {$instances} | input as {$source_node} | input | .voters = $voters / "\n"
+    | reduce ([$spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))] | unique[]) as $host (.;
+      # The spec lacks what a host was still waiting to get back.
+      ((.hosts[$host] | select(.is_postponed)) // $spec) as {$nodes, $services}
+      | .hosts[$host] = {$nodes, $services, $source_node, instances: [$instances[]? | select(.host_id == $host).id]})
+    # A postponed replica may have lost its node now, so its addition starts over.
+    | del(.hosts[].is_postponed)' "$@"
+}
+
+# == remove-hosts.jq
+
+# Reads an update request, and removes $hosts from it. A service must not name a node that goes with them.
+jq_remove_hosts() {
+  jq '
+    (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts / "," | select(.host_ids != []))
+    | [.spec.nodes[].name] as $nodes
+    | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))' "$@"
+}
+
+# == restore-sequence.sql
+
+# Gives a sequence its recorded definition, and continues it after the last key that it has produced since the backup.
+# Its keys are those a whole number of steps beyond its recorded position. If another node's position is among them,
+# the widest gap before it separates the two ranges. A sequence that was unused stays so unless that gap is wide.
+# Writes: ALTER SEQUENCE and setval, on this node only
+sql_restore_sequence() {
+  fill_sql "$@" <<'SQL'
+    SET spock.enable_ddl_replication = off;
+    SET plan.sequence = :'sequence';
+    DO $$ DECLARE s record; boundary numeric; last_step numeric; width numeric;
+    BEGIN
+      SELECT * INTO s FROM jsonb_to_record(current_setting('plan.sequence')::jsonb) AS (name regclass, definition text,
+        increment numeric, next numeric, is_called boolean, "table" regclass, "column" text, others numeric[]);
+      EXECUTE format('ALTER SEQUENCE %s %s RESTART %s', s.name, s.definition, s.next);
+      IF s."table" IS NULL THEN RETURN; END IF;
+
+      SELECT min(step) INTO boundary
+      FROM (SELECT (other - s.next) / s.increment AS step FROM unnest(s.others) AS other) steps
+      WHERE step > 0 AND step = trunc(step);
+      EXECUTE format('WITH steps AS (
+          SELECT (%1$s - $1) / $2 AS step FROM %2$s, pg_sequence
+          WHERE seqrelid = $4 AND %1$s BETWEEN seqmin AND seqmax AND %1$s %3$s $1::bigint AND (%1$s - $1) %% $2 = 0
+          UNION ALL SELECT -1)
+        SELECT step, coalesce(lead(step) OVER (ORDER BY step), $3) - step AS width FROM steps
+        WHERE $3 IS NULL OR step < $3 ORDER BY width DESC NULLS FIRST LIMIT 1',
+        s."column", s."table", CASE WHEN s.increment > 0 THEN '>=' ELSE '<=' END)
+      INTO last_step, width USING s.next, s.increment, boundary, s.name;
+
+      IF s.is_called OR (last_step >= 0 AND coalesce(width, 1000) >= 1000) THEN
+        PERFORM setval(s.name, (s.next + last_step * s.increment)::bigint);
+      END IF;
+    END $$
+SQL
+}
+
+# == suspend-subscriptions.sql
+
+# Stops every subscription of this node but the one that an order of plan-table-copy.jq copies through.
+# Writes: spock.sub_disable
+sql_suspend_subscriptions() {
+  fill_sql "$@" <<'SQL'
+    SELECT spock.sub_disable(sub_name, immediate => true) FROM spock.subscription
+    WHERE sub_enabled AND sub_name <> :'order'::jsonb->>'subscription'
+SQL
+}
+
+# ==== 13. Verification ================================================================================================
+# Asks every instance for evidence that its database is whole, and prints the final table.
+#
+# Sets: DATABASE_ROWS
+# State in $RUN_DIR: failed-before, from-backup
+# State in plan-recovery/, on disk or in etcd: holds, log, promotions, repairs
+
+# == proof.sh
+# Asks the instances of a database for proof that it is whole. An answer is null if the instance gave none.
 
 # Prints the evidence about a database, given the API's description of it, as {ID: {SUBJECT: ANSWER}}:
-#   state          see get_state_query
-#   spock          of a primary: see get_spock_query
+#   state          see sql_instance_state
+#   spock          of a primary: see sql_node_profile
+#   progress       of a primary: see sql_progress
 #   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
 #   received       of a primary: how far it has got in the WAL of each other node since
 #   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
@@ -2213,7 +3486,7 @@ collect_evidence() {
   : >>"${SCRATCH}/evidence-${database}/none"
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")
-  sql=$(get_state_query)
+  sql=$(sql_instance_state)
   ask_instances "${database}" "${instances}" state "${name}" "${sql}"
   primaries=$(get_evidence "${database}" | jq -r 'to_entries[] | select(.value.state.is_primary).key')
   if jq -e '.spec.nodes | length > 1' "${database_file}" >/dev/null; then
@@ -2241,28 +3514,9 @@ add_evidence() {
     >>"${SCRATCH}/evidence-${database}/${instance}"
 }
 
-# A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
-# because on a busy database the others never reach the newest.
 get_evidence() {
   local database="$1"
-  jq -sc 'reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
-    | .[$key].first_sync_event //= $value.sync_event
-    | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' \
-    "${SCRATCH}/evidence-${database}"/*
-}
-
-# Prints SQL that returns a node's replicated tables with their sets, its subscriptions with the slot that each needs on
-# its provider, its own usable slots, and its progress.
-get_spock_query() {
-  local progress
-  progress=$(sql_progress)
-  echo "SELECT jsonb_build_object(
-    'tables', ARRAY(SELECT jsonb_build_object('name', format('%I.%I', nspname, relname), 'set', set_name)
-      FROM spock.tables WHERE set_name IS NOT NULL),
-    'subscriptions', (SELECT jsonb_object_agg(node_name, jsonb_build_object('slot', sub_slot_name))
-      FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
-    'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
-    'progress', (${progress}))"
+  jq_merge_evidence -sc "${SCRATCH}/evidence-${database}"/*
 }
 
 # Each node sends a sync event, which writes no user data, and every other node must get past it. Their positions are
@@ -2270,9 +3524,13 @@ get_spock_query() {
 collect_replication_evidence() {
   local database="$1" name="$2" primaries="$3"
   local sql
-  sql=$(get_spock_query)
+  sql=$(sql_node_profile)
   ask_instances "${database}" "${primaries}" spock "${name}" "${sql}"
-  ask_instances "${database}" "${primaries}" sync_event "${name}" "SELECT spock.sync_event() - '0/0'"
+  sql=$(sql_progress)
+  ask_instances "${database}" "${primaries}" progress "${name}" "${sql}"
+  sql=$(sql_sync_event)
+  # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
+  ask_instances "${database}" "${primaries}" sync_event "${name}" "${sql}"
   sql=$(sql_progress)
   ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
 }
@@ -2282,10 +3540,7 @@ collect_replica_evidence() {
   local database_file="$1"
   local database pairs primary replica primary_commits replica_commits
   database=$(jq -r .id "${database_file}")
-  pairs=$(get_evidence "${database}" | jq -r --slurpfile database "${database_file}" '. as $evidence
-    | $database[0].instances // [] | map(. + $evidence[.id] | select(.state | objects)) | group_by(.node_name)[]
-    | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
-    | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"')
+  pairs=$(get_evidence "${database}" | jq_pair_replicas -r --slurpfile database "${database_file}")
   if [[ -z "${pairs}" ]]; then return 0; fi
   while read -r primary replica primary_commits replica_commits; do
     probe_commits "${database}" "${replica}" "${primary_commits}" \
@@ -2311,17 +3566,22 @@ collect_archive_evidence() (
 # Prints true, false or null.
 prove_archiving() {
   local database="$1" instance="$2"
-  local segment
-  segment=$(ask_instance "${database}" "${instance}" postgres 'SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))')
+  local sql segment
+  sql=$(sql_close_wal_segment)
+  # Change: psql SELECT pg_switch_wal() (even in a dry run)
+  segment=$(ask_instance "${database}" "${instance}" postgres "${sql}")
   if [[ "${segment}" == 'null' ]]; then
     echo null
     return
   fi
-  poll_until "${DEADLINE_ETCD}" "${instance} to archive its WAL" 'true' ask_instance "${database}" "${instance}" postgres \
-    "SELECT to_jsonb(NOT EXISTS (SELECT FROM pg_ls_archive_statusdir()
-      WHERE name LIKE '%.ready' AND name <= '${segment//\"/}.ready'))" || true
+  sql=$(sql_is_archived segment="${segment//\"/}")
+  poll_until "${DEADLINE_ETCD}" "${instance} to archive its WAL" 'true' \
+    ask_instance "${database}" "${instance}" postgres "${sql}" || true
   echo "${LAST_STATE}"
 }
+
+# == report.sh
+# Prints the final table of the databases, and fails if one is broken.
 
 # Prints the repair notes of a database: those in its file, and the new ones in its row.
 list_repairs() {
@@ -2335,6 +3595,18 @@ list_repairs() {
     END { if (NR) print "copy the missing rows, between nodes with pgEdge ACE (table-diff, then table-repair), then delete " file }'
 }
 
+# This is no part of get_database_row, whose verdict decides whether a node is opened. recover.sh finds its work in the
+# removal record, so it needs to be told of a rule that somebody has put back into the spec.
+add_closed_nodes() {
+  local database="$1" row="$2"
+  local file="${SCRATCH}/sampled-${database}.json" record closed command='bash recover.sh'
+  record=$(retry_once get_removal_record "${database}" "${file}") || return
+  closed=$(get_closed_nodes - "${file}" <<<"${record}") || return
+  if ! jq -e '.closed[0]' <<<"${record}" >/dev/null; then command+=" --database ${database}"; fi
+  jq -c --arg closed "${closed}" --arg command "${command}" \
+    '.problems += ($closed / "," | map("\(.) is closed to clients since it was copied: run \($command)"))' <<<"${row}"
+}
+
 # Prints the rows of the final table.
 build_database_report() {
   local rows row database voters remote_notes follow_ups repairs unknown advice
@@ -2342,12 +3614,14 @@ build_database_report() {
   if [[ -n "${rows}" ]]; then
     voters=$(get_voters)
     remote_notes=$(get_keys_below plan-recovery/repairs/)
+    rows=$({ get_keys_below plan-recovery/promotions/ && echo "${rows}"; } | jq_add_unfinished_promotions -nc)
     while read -r row; do
       database=$(jq -r .id <<<"${row}")
       follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
         || die_etcd_unreadable
-      row=$(jq -c --argjson notes "${remote_notes}" \
-        '.id as $id | .new_repairs += [$notes | to_entries[] | select(.key | startswith("\($id)/")).value]' <<<"${row}")
+      row=$(jq -c '.id as $id | .new_repairs += [input | to_entries[] | select(.key | startswith("\($id)/")).value]' \
+        <<<"${row} ${remote_notes}")
+      row=$(add_closed_nodes "${database}" "${row}") || die_etcd_unreadable
       repairs=$(list_repairs "${row}")
       jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
         '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
@@ -2359,19 +3633,6 @@ build_database_report() {
     advice=$(describe_created_database "${database}")
     jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
   done
-}
-
-# Formats the rows on standard input, with one line for each thing that is left to do.
-format_database_table() {
-  jq -sr '
-    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-      (.[] | (.problems + .unknowns + .notes) as $items
-        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
-          elif .needs_repair then "REPAIR" else "ok" end,
-          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
-          ($items[1:][] | ["", "", "", "", "", .]))]
-    | (transpose | map(map(length) | max + 2)) as $widths
-    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add'
 }
 
 # Prints the final table, and sets DATABASE_ROWS.
@@ -2389,7 +3650,7 @@ report_databases() {
       .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
       else . end' <<<"${DATABASE_ROWS}")
   fi
-  table=$(format_database_table <<<"${DATABASE_ROWS}")
+  table=$(jq_format_database_table -sr <<<"${DATABASE_ROWS}")
   while IFS= read -r line; do info "${line}"; done <<<"${table}"
 }
 
@@ -2410,7 +3671,7 @@ save_repair_notes() {
   if [[ -z "${notes}" ]]; then return 0; fi
   while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
   # Notes from other hosts have now moved to the file, which the operator can delete.
-  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --arg saved "${notes}" \
+  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --rawfile saved <(printf '%s' "${notes}") \
     'to_entries[] | select(.value | inside($saved)).key')
   # Change: etcdctl del plan-recovery/repairs/<instance>
   for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
@@ -2439,10 +3700,14 @@ verify_databases() {
   require_healthy_databases
 }
 
+# == verification.sh
+# Verifies every database by what its instances answer. The API only says which instances there should be.
+
 # Prints the current row of a database. Fails if the API or etcd could not be read.
 get_database_row() {
   local database="$1"
-  local file="${SCRATCH}/sampled-${database}.json" evidence stopped='' lost='' quarantined='' held='' failed_before=''
+  local file="${SCRATCH}/sampled-${database}.json" evidence gaps
+  local stopped='' lost='' quarantined='' held='' failed_before=''
   if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
   get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
@@ -2455,15 +3720,29 @@ get_database_row() {
   fi
   evidence=$(collect_evidence "${file}") || return
   if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
-    held=$(get_keys_below plan-recovery/holds/ | jq -r 'keys[]') || return
+    held=$(get_keys_below plan-recovery/holds/ | jq -r --arg id "${database}" 'keys[] | select(startswith($id))') || return
   fi
   if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
     stopped=$(list_stopped_instances "${database}") || return
     lost=$(list_lost_instances "${database}") || return
-    quarantined=$(get_quarantined_instances | jq -r .id) || return
+    quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
   fi
-  cat -- "${file}" - <<<"${evidence}" \
-    | assess_database "${failed_before}" "${stopped}" "${lost}" "${quarantined}" "${held}"
+  gaps=$(get_gaps "${database}" <<<"${evidence}") || return
+  jq_assess_database -nc --rawfile failed <(printf '%s' "${failed_before}") \
+    --arg stopped "${stopped}" --arg lost "${lost}" \
+    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${file}" - <<<"${evidence} ${gaps}"
+}
+
+# Reads the evidence about a database, and prints what its nodes lack: see jq_find_gaps.
+get_gaps() {
+  local database="$1"
+  local profiles
+  profiles=$(jq -c '[.[] | select(.state.is_primary).spock | values | {(.node): .}] | add // empty') || return
+  if [[ -z "${profiles}" ]]; then
+    echo '[]'
+  else
+    load_comparison "${database}" <<<"${profiles}" | jq_find_gaps -c
+  fi
 }
 
 # Writes the current row of each database to a file, several at a time. The file is empty if the row could not be read.
@@ -2512,6 +3791,207 @@ prove_databases() {
 
 die_unreadable_databases() {
   die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
+}
+
+# == add-unfinished-promotions.jq
+
+# Reads the records of unfinished promotions, and then rows of the table. Until then, nobody knows whether rows are missing.
+jq_add_unfinished_promotions() {
+  jq '
+    input as $records | inputs | .id as $id
+    | .unknowns += [$records | keys[] | . / ":" | select(.[0] == $id)
+      | "\(.[1]) has been promoted, and not yet compared with all other nodes: run bash recover.sh when they are up"]' "$@"
+}
+
+# == assess-database.jq
+
+# Reads a database, its evidence and its gaps, and prints its row of the final table. $failed, $stopped, $lost,
+# $quarantined and $held list ids, one per line.
+jq_assess_database() {
+  jq '
+    # Judges one node'\''s instances. Each finding has a text and one of these kinds:
+    #   problem      it is broken
+    #   unknown      it could not be verified
+    #   excused      it could not be verified, for a reason that the operator knows of
+    # A finding with `repair` also means that rows may be missing, even after its cause has been fixed. One that
+    # `is_final` is reported at once, because waiting could only hide it.
+    def problem($text): {kind: "problem", $text};
+    def unknown($text): {kind: "unknown", $text};
+    def excused($text): {kind: "excused", $text};
+    def listed($ids): IN(.id; $ids / "\n" | .[]);
+
+    def judge_silence($has_primary):
+      if listed($quarantined) then problem("\(.id) is waiting for its data to be checked: run bash recover.sh on \(.host_id)")
+      elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
+      elif listed($failed) then excused("\(.id) had failed before the recovery")
+      elif listed($lost) and $has_primary then
+        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --database \(.database_id)")
+      elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
+      elif .status | IN("available", "backing_up") then
+        unknown("could not query \(.id) from \($host): plan-recovery/log says why")
+      else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
+
+    def judge_replica($primary):
+      if .is_contained == false then
+        problem("\(.id) has commits that its primary \($primary.id) lacks: see Databases in the manual")
+        + {is_final: true, repair: "\(.id) had commits that its primary \($primary.id) lacked"}
+      elif IN(.id; $primary.state.replicas[]) | not then
+        problem("\(.id) does not stream from \($primary.id): check Patroni on \(.host_id)")
+      elif .has_caught_up == false then problem("\(.id) lacks the latest commits of \($primary.id): it may be catching up")
+      elif .is_contained and .has_caught_up then empty
+      else unknown("could not compare the commits of \(.id) and \($primary.id)") end;
+
+    def judge_archiving:
+      if .state.is_archiving | not then problem("\(.id) has backups, but its archive_command does not run pgBackRest")
+      elif .archived == false then problem("\(.id) cannot archive its WAL: check its Postgres log and its repository")
+      elif .archived then empty
+      else unknown("could not tell whether \(.id) archives its WAL") end;
+
+    # Judges the replication between primaries. A statement that the operator has to run ends its line.
+    def advise($node; $sql): "run on \($node): \($sql)";
+
+    def judge_subscription($provider; $had_failed):
+      $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
+      | "replication from \($from) to \($to)" as $subject
+      | if all(., $provider; .state.has_spock) | not then
+          problem("\($subject) is missing, because Spock is not installed: update the database")
+        elif .spock and $subscription == null then
+          if $had_failed then excused("\($subject) is missing") else problem("\($subject) is missing: update the database") end
+        elif .spock and .progress and .received and $provider.spock and $provider.sync_event | not then
+          unknown("could not test \($subject)")
+        elif IN("plan_recovery_\($to)"; $provider.spock.slots[]) then
+          problem("\($subject) is waiting for its position to be checked after a promotion: run bash recover.sh")
+        elif $subscription.is_enabled == false then
+          problem("\($subject) is disabled: " + advise($to; "SELECT spock.sub_enable(\u0027\($subscription.name)\u0027);"))
+        elif .progress[$from].lsn > $provider.sync_event then
+          ((.progress[$from].lsn - $provider.sync_event) / 16777216 + 1 | ceil) as $segments
+          | problem("\($to) is ahead of the WAL of \($from), and skips its changes: " + advise($from;
+            "SELECT pg_create_restore_point(\u0027skip\u0027), pg_switch_wal() FROM generate_series(1, \($segments));"))
+          + {is_final: true, repair: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"}
+        elif IN($subscription.slot; $provider.spock.slots[]) | not then
+          "\u0027\($subscription.slot)\u0027" as $slot
+          | problem("\($subject) is down, because \($from) has no slot \($subscription.slot): " + advise($from;
+            "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = \($slot); "
+            + "SELECT pg_create_logical_replication_slot(\($slot), \u0027spock_output\u0027);"))
+          + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
+        elif .received[$from].lsn < $provider.first_sync_event then
+          problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
+        else {kind: "proven"} end;
+
+    def judge_copies:
+      .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
+
+    # See find-gaps.jq. Waiting closes a gap only if a replicated statement was on its way.
+    def judge_gap:
+      problem(if .sql then "\(.text): \(advise(.node; .sql))" else .text end)
+      + {repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
+
+
+    def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
+    def texts($kind): map(select(.kind == $kind).text);
+
+    input | . as $database | input as $evidence | input as $gaps
+    | [.instances[]? | {id, host_id, node_name, error, status: .state, database_id: $database.id}
+      + $evidence[.id]] as $instances
+    | ($instances | map(select(.state.is_primary))) as $primaries
+    | (.state == "failed" and listed($failed)) as $had_failed
+    | [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)
+      | judge_subscription($provider; $had_failed)] as $subscriptions
+    | [$instances[] | select(.state and (.state.is_primary | not)) | .node_name as $node
+      | first($primaries[] | select(.node_name == $node)) as $primary | [judge_replica($primary)]] as $replicas
+
+    | def judge_node:
+        .name as $node | ($instances | map(select(.node_name == $node))) as $members
+        | ($primaries | map(select(.node_name == $node))) as $own
+        | if {id: "\($database.id):\($node)"} | listed($held) then
+            problem("\($node) is held without a primary: run bash recover.sh, which says what it is waiting for")
+          elif $members == [] and $had_failed then empty
+          elif ($own | length) > 1 or ($own == [] and all($members[]; .state)) then
+            problem("\($node) has \($own | length) primaries: check patronictl list on its hosts")
+          elif $own == [] and any($members[]; .state) then unknown("no instance of \($node) that answers is a primary")
+          elif .backup_config // $database.spec.backup_config then $own[] | judge_archiving
+          else empty end;
+      # Since Control Plane 0.11, a stopped instance makes its database degraded.
+      def judge_status:
+        if $had_failed then excused("the database had failed before the recovery")
+        elif .state == "available" or (.state == "degraded" and any($instances[]; .state | not)) then
+          .service_instances[]? | select(.state != "running")
+          | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
+        else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
+
+    [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
+      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies),
+      ($gaps[] | judge_gap)] as $findings
+    | (.spec.nodes | length) as $nodes
+    | {
+      id,
+      primaries: ($primaries | length | ratio($nodes)),
+      replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
+      replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
+      down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
+      problems: ($findings | texts("problem")),
+      unknowns: ($findings | texts("unknown")),
+      excuses: ($findings | texts("excused")),
+      is_final: any($findings[]; .is_final),
+      new_repairs: [$findings[].repair | values]
+    }' "$@"
+}
+
+# == close-wal-segment.sql
+
+# Closes the current WAL segment, and returns its name.
+# Writes: the rest of the segment
+sql_close_wal_segment() {
+  cat <<'SQL'
+    SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))
+SQL
+}
+
+# == format-database-table.jq
+
+# Formats an array of rows, with one line for each thing that is left to do.
+jq_format_database_table() {
+  jq '
+    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
+      (.[] | (.problems + .unknowns + .notes) as $items
+        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
+          elif .needs_repair then "REPAIR" else "ok" end,
+          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
+          ($items[1:][] | ["", "", "", "", "", .]))]
+    | (transpose | map(map(length) | max + 2)) as $widths
+    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add' "$@"
+}
+
+# == is-archived.sql
+
+# Whether the archiver has finished a segment and all earlier ones.
+sql_is_archived() {
+  fill_sql "$@" <<'SQL'
+    SELECT to_jsonb(NOT EXISTS (
+      SELECT FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND name <= :'segment' || '.ready'))
+SQL
+}
+
+# == merge-evidence.jq
+
+# Merges an array of answers. A later answer replaces an earlier one. The first sync event and the first commits of a
+# primary are kept as targets, because on a busy database the others never reach the newest.
+jq_merge_evidence() {
+  jq '
+    reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
+      | .[$key].first_sync_event //= $value.sync_event
+      | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' "$@"
+}
+
+# == pair-replicas.jq
+
+# Reads the evidence about $database, and prints a line for each replica: its primary, itself, and the commits of both.
+jq_pair_replicas() {
+  jq '
+    . as $evidence | $database[0].instances // [] | map(. + $evidence[.id] | select(.state | objects))
+    | group_by(.node_name)[]
+    | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
+    | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"' "$@"
 }
 
 # ---- runtime: the same in every script
@@ -2624,6 +4104,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -2647,7 +4128,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

@@ -18,28 +18,28 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
-#   stop_outdated_instances:  [if a database node may have a new primary since the restore]
-#    1008   docker service scale <Postgres service>=0
-#   stop_restored_service:
-#     860   docker service scale control-plane_host-1=0
-#     882   docker kill <container>  (of control-plane_host-1)
-#   put_back_data:
-#     179   mv {etcd,certificates,generated.config.json} $RUN_DIR/undone/...
-#     185   mv $RUN_DIR/before/... {etcd,certificates,generated.config.json}
-#   release_other_servers:
-#     892   docker service update --replicas 0 ... {control-plane_host-2,control-plane_host-3}
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   close_recovery:
-#     900   docker node update --label-rm plan.recovery <node>
+#       docker node update --label-rm plan.recovery <node>  @clear_recovery_mark:5
+#   stop_outdated_instances:  [if a database node may have a new primary since the restore]
+#       docker service scale <Postgres service>=0  @scale_instance:5
+#   stop_restored_service:
+#       docker service scale control-plane_host-1=0  @stop_service:3
+#       docker kill <container>  (of control-plane_host-1)  @kill_containers:5
+#   put_back_data:
+#       mv {etcd,certificates,generated.config.json} $RUN_DIR/undone/...  @put_back_data:5
+#       mv $RUN_DIR/before/... {etcd,certificates,generated.config.json}  @put_back_data:11
+#   release_other_servers:
+#       docker service update --replicas 0 ... {control-plane_host-2,control-plane_host-3}  @retire_service:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -49,6 +49,7 @@ declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-1'
+declare API_URL='http://192.168.104.1:3000'
 declare PEER_URL='https://192.168.104.1:2380'
 readonly -a OTHER_SERVERS=('host-2' 'host-3')
 declare NEXT='start the old cluster, or start a new recovery with bash recover.sh'
@@ -58,14 +59,29 @@ declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
+readonly -a API_TLS=()
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+declare -A API_URL_OF=(
+  ['host-1']='http://192.168.104.1:3000'
+  ['host-2']='http://192.168.104.2:3000'
+  ['host-3']='http://192.168.104.3:3000'
+)
+declare -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
+)
+declare -A PEER_URL_OF=(
+  ['host-1']='https://192.168.104.1:2380'
+  ['host-2']='https://192.168.104.2:2380'
+  ['host-3']='https://192.168.104.3:2380'
+)
 readonly -A SERVICE_OF=(
   ['host-1']='control-plane_host-1'
   ['host-2']='control-plane_host-2'
   ['host-3']='control-plane_host-3'
 )
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -74,6 +90,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--drop-writes-since-restore']=''
 )
+readonly IRREVERSIBLE=''
 
 # ---- main: the preflight checks, then the steps.
 
@@ -81,79 +98,123 @@ preflight() {
   require_this_machine
   select_run_to_undo
   require_renamable_data
-  if has_marker before; then
-    if is_gate_open; then require_no_fellow_voters; fi
-    if has_marker started; then require_consent_to_drop_writes; fi
+  if is_data_replaced; then
+    require_no_fellow_voters
     require_intact_original
+    if has_started; then require_consent_to_drop_writes; fi
   fi
   require_swarm_leader
+  OUTDATED=''
+  if is_old_cluster_back; then return; fi
+  require_recorded_primaries
   select_outdated_instances
   require_stoppable_instances
 }
 
 apply() {
+  if is_old_cluster_back; then
+    step 'Close the recovery' close_recovery
+    return
+  fi
   step "Mark recovery ${RUN_DIR##*/} as rolled back" run mkdir -p -- "${RUN_DIR}/undone"
   if has_marker nodes; then
     # When: a database node may have a new primary since the restore
     step 'Stop any Postgres instance that the original data could promote wrongly' stop_outdated_instances
   fi
-  if has_marker before; then
+  if has_data_to_put_back; then
     step "Stop ${SERVICE}" stop_restored_service
     step "Put the original data back, and keep the current data in ${DATA_DIR}/${RUN_DIR}/undone" put_back_data
   fi
-  if has_marker started; then
-    step 'Remove the holds from the other servers, and scale them to 0' release_other_servers
+  if has_started; then
+    step 'Remove the gates from the other servers, and scale them to 0' release_other_servers
   fi
   step 'Close the recovery' close_recovery
 }
 
 select_run_to_undo() {
-  local directory
-  select_latest_run
-  # Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ -e "${directory}/id" && ! -e "${directory}/superseded" ]]; then RUN_DIR="${directory}"; fi
-  done
+  select_current_run
   require_matching_incident
-  if ! has_marker id; then exit_already_done; fi
   exit_if_done
-  if has_marker superseded; then
+  if is_in_state none quorum-intact; then
+    exit_already_done
+  elif is_in_state superseded; then
     die 78 "a later recovery has superseded ${RUN_DIR##*/} on this host" "use the undo script of that recovery's bundle"
+  elif ! has_marker id; then
+    die_incomplete id
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
 }
 
+die_incomplete() {
+  local name="$1"
+  die 78 "${DATA_DIR}/${RUN_DIR}/${name} has been deleted, so this recovery cannot be rolled back" \
+    'put it back from a copy, or keep the restored cluster: bash recover.sh'
+}
+
+has_data_to_put_back() { has_any_file "${RUN_DIR}"/before/{etcd,certificates,generated.config.json}; }
+
+# A rollback closes the gate before it moves anything.
+is_original_back() { has_marker undone && ! is_data_set_aside && ! is_gate_open; }
+
 # Once the rollback has moved the current data, it only needs to be finished.
 require_consent_to_drop_writes() {
-  if [[ -z "${OPTIONS['--drop-writes-since-restore']:-}" ]] && ! compgen -G "${RUN_DIR}/undone/*" >/dev/null; then
+  if [[ -z "${OPTIONS['--drop-writes-since-restore']:-}" ]] && ! has_any_file "${RUN_DIR}"/undone/*; then
     die 78 "the restored cluster may have accepted writes, and a rollback replaces its data on ${HOST}" \
       'to give them up, add --drop-writes-since-restore'
   fi
 }
 
-# Only this host's own etcd can prove that no other server has joined.
+is_data_replaced() { has_stage restored started finished && ! is_original_back; }
+
+# Someone has started the original data without finishing the rollback, which must not stop it again.
+is_old_cluster_back() { is_original_back && ! has_data_to_put_back && is_listening "${PEER_URL}"; }
+
+# Only this host's own etcd can prove that no other server has joined. It may be down if none had a chance to.
 require_no_fellow_voters() {
   local voters start_command
-  if has_marker undone && ! is_listening "${PEER_URL}"; then return; fi # an interrupted rollback has stopped it
-  if ! load_credentials "${DATA_DIR}" || ! voters=$(get_known_voters "${PEER_URL}"); then
+  local keep='keep it; if it has lost quorum, recover it again: bash recover.sh'
+  load_credentials "${DATA_DIR}" || true # the certificates are enough
+  if ! is_listening "${PEER_URL}" && ! may_have_been_joined; then
+    voters=$(find_server_of_recovery "${RUN_DIR##*/}")
+    if [[ -n "${voters}" ]]; then die 78 "${voters} is serving the restored cluster" "${keep}"; fi
+  elif ! voters=$(get_known_voters "${PEER_URL}"); then
     start_command=$(get_start_command)
     die 75 "etcd on ${HOST} does not list its members, so other servers may have joined" \
       "start it if it is stopped (${start_command}), then run this script again in a minute"
-  fi
-  if [[ "${voters}" != "${HOST}" ]]; then
-    die 78 "the restored cluster has several voting members: ${voters}" \
-      'keep it; if it has lost quorum, recover it again: bash recover.sh'
+  elif [[ "${voters}" != "${HOST}" ]]; then
+    die 78 "the restored cluster has several voting members: ${voters}" "${keep}"
   fi
 }
 
-require_intact_original() {
-  local digest
-  if ! is_data_set_aside; then return; fi
-  digest=$(get_data_digest "${RUN_DIR}/before/etcd")
-  if ! grep -qxF "data ${digest}" plan-recovery/seal; then
-    die 78 "${DATA_DIR}/${RUN_DIR}/before/etcd has changed since it was set aside" \
-      'find out what changed it, and finish the recovery instead: bash recover.sh'
+# An interrupted rollback has checked the voters before it stopped etcd.
+may_have_been_joined() { ! has_marker undone && { is_gate_open || has_finished_start || has_stage finished; }; }
+
+# Phase 3 records the primaries only if there are replicas. Without that record, no instance would be stopped.
+require_recorded_primaries() {
+  local nodes
+  if has_marker nodes || ! has_started || ! is_listening "${RECOVERY_ETCD}"; then return; fi
+  nodes=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null 3>&2) || nodes=''
+  if [[ -n "${nodes}" ]]; then
+    die 78 "${DATA_DIR}/${RUN_DIR}/nodes is missing, so the original data might promote an outdated instance" \
+      'put it back from a copy. Only if every replica was added after the restore, create it as an empty file'
   fi
+}
+
+# The original may also have been moved back by hand.
+require_intact_original() {
+  local original digest
+  original=$(get_original_data_dir)
+  digest=$(get_data_digest "${original}")
+  if grep -qsxF "data ${digest}" plan-recovery/seal; then
+    return
+  elif ! is_data_set_aside; then
+    die_incomplete before/etcd
+  elif [[ ! -e plan-recovery/seal ]]; then
+    die 78 "${DATA_DIR}/plan-recovery/seal has been deleted, so the original data cannot be verified" \
+      'put it back from a copy, or finish the recovery instead: bash recover.sh'
+  fi
+  die 78 "${DATA_DIR}/${original} has changed since it was set aside" \
+    'find out what changed it, and finish the recovery instead: bash recover.sh'
 }
 
 stop_restored_service() {
@@ -190,10 +251,27 @@ put_back_data() {
 
 # ---- functions
 
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
+
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
 }
 
 # Data is set aside by renaming, which is atomic only within one writable file system.
@@ -239,13 +317,7 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
-get_data_digest() {
-  local directory="$1"
-  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
-}
-
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+# == lists.sh
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -264,6 +336,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -295,6 +369,13 @@ has_address() {
   return 1
 }
 
+# Prints a URL with another address in it.
+get_url_at() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
 # Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
 is_listening() {
   local endpoint="${1#*://}" seconds="${2:-3}"
@@ -303,12 +384,24 @@ is_listening() {
   timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
 }
 
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening() (
+  local seconds="$1"
+  local endpoint
+  for endpoint in "${@:2}"; do
+    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
+  done
+  wait
+)
+
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
+
+# == options.sh
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
@@ -353,6 +446,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -366,7 +461,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -389,6 +486,30 @@ die() {
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
 }
+
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -444,6 +565,8 @@ die_waiting() {
   local limit="$1" subject="$2"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -514,6 +637,30 @@ require_base_tools() {
   fi
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -538,7 +685,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -557,6 +704,13 @@ fill_in_variables() {
   done
   printf '%s\n' "${filled}"
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -629,12 +783,20 @@ record_new_addresses() {
 
 has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -648,6 +810,75 @@ replace_former_addresses() {
   done
   sed -E "${program}"
 }
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: REVISION_OF, STATE_OF, VOTERS_OF
+
+# == api.sh
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# == etcd-client.sh
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
@@ -669,10 +900,24 @@ get_key_root() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
+# == members.sh
+
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
 }
 
 # Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
@@ -682,6 +927,101 @@ get_known_voters() {
     | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
         | select(length > 0) | join(",")' 2>/dev/null
 }
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+probe_server() {
+  local host="$1"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
+    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='unknown' voters revision
+  has_leader=$(probe_leader "${client_url}")
+  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local answers answer host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if (($# == 0)); then return; fi
+  answers=$(
+    for host in "$@"; do
+      {
+        answer=$(probe_server "${host}") || answer='unknown'
+        echo "${host} ${answer}"
+      } &
+    done
+    wait
+  )
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+# Prints the surveyed servers that are in a state, apart from this host.
+get_other_servers_in() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == credentials.sh
 
 # The password goes into the environment, because any user can read a command line.
 load_credentials() {
@@ -695,16 +1035,26 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -718,6 +1068,8 @@ require_machine_id() {
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
+
+# == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -770,13 +1122,15 @@ require_swarm_leader() {
   fi
 }
 
-# Prints nothing unless the service is held.
+# == swarm/gate.sh
+
+# Prints nothing unless the service is gated.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
 }
 
-# Updates a service with the given options, and removes its hold if it has one.
+# Updates a service with the given options, and removes its gate if it has one.
 release_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
@@ -802,6 +1156,10 @@ release_other_servers() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do retire_service "${SERVICE_OF["${host}"]}"; done
 }
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {
@@ -843,6 +1201,8 @@ probe_service_existence() {
     echo "${if_absent}"
   fi
 }
+
+# == swarm/service.sh
 
 require_service_manager() { require_commands 'docker'; }
 
@@ -901,12 +1261,98 @@ clear_recovery_mark() {
   for node in ${nodes}; do run docker_retry node update --label-rm plan.recovery "${node}"; done
 }
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: RUN_DIR
+# State in $RUN_DIR: before
+# State in plan-recovery/, on disk or in etcd: joined
+
+# == progress.sh
+# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
+# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+
+# Prints the state of the recovery in a directory: how it was given up, or else its stage.
+#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
+#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
+#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Only the recovery host has the file `source`.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the recovery that began last in a plan-recovery directory, under any plan, or nothing.
+# Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
+get_current_run() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # not snapshots/, which may hang
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}")
+  is_one_of "${state}" "$@"
+}
+
+# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
+has_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}")
+  is_one_of "${stage}" "$@"
+}
+
+has_started() { has_stage started finished; }
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -932,11 +1378,35 @@ select_latest_run() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# The gate is a directory that exists only on hosts whose data belongs to this recovery. A held service cannot start
+# Sets RUN_DIR to the recovery that began last on this host or, if that has another plan, to this plan's latest.
+select_current_run() {
+  RUN_DIR=$(get_current_run plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
+}
+
+# Prints another server that has a leader in the cluster which a recovery, PLAN-N, has restored, or nothing.
+find_server_of_recovery() {
+  local name="$1"
+  local host published
+  survey_servers "${OTHER_SERVERS[@]}"
+  for host in $(get_other_servers_in serving); do
+    if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
+      && [[ "${published%.*}" == "${name}" ]]; then
+      echo "${host}"
+      return
+    fi
+  done
+}
+
+has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+
+# The gate is a directory that exists only on hosts whose data belongs to this recovery. A gated service cannot start
 # without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
 is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
+
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 require_matching_incident() {
   local number="${RUN_DIR##*-}"
@@ -944,6 +1414,29 @@ require_matching_incident() {
     die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
   fi
 }
+
+# == set-aside.sh
+# A recovery deletes no data. What it replaces goes to RUN_DIR/before, from where a rollback puts it back.
+
+# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
+get_data_digest() {
+  local directory="$1"
+  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
+}
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints where the etcd directory from before this recovery is now.
+get_original_data_dir() {
+  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+
+# == patroni.sh
+# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
 
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
@@ -972,26 +1465,21 @@ get_keys_below() {
 #   leader      the name in Patroni's leader key, or null
 #   timeline    the highest that Patroni knows of
 #   position    the last WAL position that a primary published
+#   is_paused, is_strictly_synchronous   Patroni's settings
+#   synchronous   with synchronous_mode, the instances that have every acknowledged commit
 #   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
 get_replicated_nodes() {
   local instances keys hold
   hold=$(get_hold_name)
   instances=$(get_instances) || return
   keys=$(get_keys_below /patroni/) || return
-  jq -nc --arg hold "${hold}" 'input as $instances | input as $keys
-    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
-      | {$scope, $id, timeline: .value.timeline?}] as $members
-    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
-      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
-    | ($members | map(select(.scope == $scope))) as $registered
-    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
-      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
-      position: ($keys["\($scope)/status"].optime? // null),
-      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' \
-    <<<"${instances} ${keys}"
+  jq_list_replicated_nodes -nc --arg hold "${hold}" <<<"${instances} ${keys}"
 }
 
 get_hold_name() { echo plan-recovery-hold; }
+
+# == swarm/instance-control.sh
+# Stops and starts the Postgres instances of a Swarm cluster, and reads the WAL of a stopped one.
 
 # A manager controls the instances of every host, even of one that is off.
 require_instance_control() { :; }
@@ -1014,12 +1502,52 @@ stop_instance() {
   scale_instance "${instance}" 0
 }
 
+# == list-replicated-nodes.jq
+
+# Reads the instances and Patroni's keys, and prints the nodes for get_replicated_nodes.
+jq_list_replicated_nodes() {
+  jq '
+    input as $instances | input as $keys
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | $keys["\($scope)/config"] as $config
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      is_paused: ($config.pause == true),
+      is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
+      synchronous: (if $config.synchronous_mode | IN(null, false, "off") then null
+        else $keys["\($scope)/sync"] | "\(.leader // ""),\(.sync_standby // "")" / "," end),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' "$@"
+}
+
+# ==== 11. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
+# itself has shown which one has the most commits.
+#
+# Sets: OUTDATED
+# State in $RUN_DIR: nodes, outdated
+# State in plan-recovery/, on disk or in etcd: holds, stopped
+
+# == promotion-hold.sh
+# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+#
+# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
+# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
 # triage.sh and watch.sh read these files, which need no etcd.
 show_hold() {
   local scope="$1"
   run mkdir -p -- plan-recovery/holds
   run touch -- "plan-recovery/holds/${scope}"
 }
+
+# == rollback.sh
+# The etcd data that a rollback puts back names the primaries from before the recovery. It has no quorum, so no hold
+# can be written to it. The instances that it could promote are stopped instead, until the old cluster runs again.
 
 # Sets OUTDATED to a line SCOPE INSTANCE HOST for each instance, other than the primary, of a node whose primary may
 # have changed since the restore.
@@ -1031,15 +1559,13 @@ select_outdated_instances() {
     OUTDATED=$(<"${RUN_DIR}/outdated")
     return
   fi
-  if has_marker started; then
+  if has_started; then
     if is_listening "${RECOVERY_ETCD}" && load_credentials "${DATA_DIR}"; then
       current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null 3>&2) || current=''
     fi
     hold=$(get_hold_name)
-    OUTDATED=$(jq -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" '
-      . as $current | $restored[] as $before | ($current | map(select(.scope == $before.scope))[0]) as $now
-      | select($now.leader == null or ($now.leader | IN($hold, $before.leader) | not))
-      | ($now // $before).instances[] | select(.id != $now.leader) | "\(.scope) \(.id) \(.host)"' <<<"${current}")
+    OUTDATED=$(jq_list_outdated_instances -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" \
+      <<<"${current}")
   fi
 }
 
@@ -1070,6 +1596,17 @@ forget_restored_holds() {
   for file in plan-recovery/holds/*:*; do
     if [[ -e "${file}" ]] && ! grep -qsF -- "${file##*/} " plan-recovery/stopped/*; then run rm -- "${file}"; fi
   done
+}
+
+# == list-outdated-instances.jq
+
+# Reads the nodes as they are now. Prints SCOPE INSTANCE HOST for all but the primary of each node in $restored whose
+# primary may have changed.
+jq_list_outdated_instances() {
+  jq '
+    . as $current | $restored[] as $before | ($current | map(select(.scope == $before.scope))[0]) as $now
+      | select($now.leader == null or ($now.leader | IN($hold, $before.leader) | not))
+      | ($now // $before).instances[] | select(.id != $now.leader) | "\(.scope) \(.id) \(.host)"' "$@"
 }
 
 # ---- runtime: the same in every script
@@ -1182,6 +1719,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -1205,7 +1743,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

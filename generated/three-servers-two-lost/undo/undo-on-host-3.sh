@@ -18,22 +18,22 @@
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
-# Changes, by step and line. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   stop_restored_service:
-#     748   docker service scale control-plane_host-3=0
-#     770   docker kill <container>  (of control-plane_host-3)
+#       docker service scale control-plane_host-3=0  @stop_service:3
+#       docker kill <container>  (of control-plane_host-3)  @kill_containers:5
 #   put_back_data:
-#     141   mv {etcd,certificates,generated.config.json} $RUN_DIR/undone/...
-#     147   mv $RUN_DIR/before/... {etcd,certificates,generated.config.json}
+#       mv {etcd,certificates,generated.config.json} $RUN_DIR/undone/...  @put_back_data:5
+#       mv $RUN_DIR/before/... {etcd,certificates,generated.config.json}  @put_back_data:11
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -43,20 +43,33 @@ declare ADDRESS='192.168.104.3'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-3'
+declare API_URL='http://192.168.104.3:3000'
 declare PEER_URL='https://192.168.104.3:2380'
+readonly -a OTHER_SERVERS=('host-1' 'host-2')
 declare NEXT='start the old cluster, or start a new recovery with bash recover.sh'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
 readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
+readonly -a API_TLS=()
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+declare -A API_URL_OF=(
+  ['host-1']='http://192.168.104.1:3000'
+  ['host-2']='http://192.168.104.2:3000'
+  ['host-3']='http://192.168.104.3:3000'
+)
+declare -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
+)
 declare -A PEER_URL_OF=(
   ['host-1']='https://192.168.104.1:2380'
   ['host-2']='https://192.168.104.2:2380'
   ['host-3']='https://192.168.104.3:2380'
 )
 readonly -a BUNDLED_TOOLS=()
-readonly IRREVERSIBLE=''
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--address']='ADDRESS'
@@ -65,6 +78,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--drop-writes-since-restore']=''
 )
+readonly IRREVERSIBLE=''
 
 # ---- main: the preflight checks, then the steps.
 
@@ -72,60 +86,87 @@ preflight() {
   require_this_machine
   select_run_to_undo
   require_renamable_data
-  if has_marker before; then
-    if has_live_data; then require_not_voting; fi
-    if has_live_data; then require_consent_to_drop_writes; fi
-    require_stoppable_service
+  if has_live_data; then
+    require_not_voting
+    if has_stage rejoined || is_gate_open; then require_original etcd; fi
+    if is_data_set_aside; then require_consent_to_drop_writes; fi
   fi
+  if has_data_to_put_back; then require_stoppable_service; fi
 }
 
 apply() {
   step "Mark recovery ${RUN_DIR##*/} as rolled back" run mkdir -p -- "${RUN_DIR}/undone"
-  if has_marker before; then
+  if has_data_to_put_back; then
     step "Stop ${SERVICE}" stop_restored_service
     step "Put the original data back, and keep the current data in ${DATA_DIR}/${RUN_DIR}/undone" put_back_data
   fi
 }
 
 select_run_to_undo() {
-  local directory
-  select_latest_run
-  # Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ -e "${directory}/id" && ! -e "${directory}/superseded" ]]; then RUN_DIR="${directory}"; fi
-  done
+  select_current_run
   require_matching_incident
-  if ! has_marker id; then exit_already_done; fi
   exit_if_done
-  if has_marker superseded; then
+  if is_in_state none quorum-intact; then
+    exit_already_done
+  elif is_in_state superseded; then
     die 78 "a later recovery has superseded ${RUN_DIR##*/} on this host" "use the undo script of that recovery's bundle"
+  elif ! has_marker id; then
+    die_incomplete id
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
 }
 
+die_incomplete() {
+  local name="$1"
+  die 78 "${DATA_DIR}/${RUN_DIR}/${name} has been deleted, so this recovery cannot be rolled back" \
+    'put it back from a copy, or keep the restored cluster: bash recover.sh'
+}
+
+has_data_to_put_back() { has_any_file "${RUN_DIR}"/before/{etcd,certificates,generated.config.json}; }
+
+# A rollback closes the gate before it moves anything.
+is_original_back() { has_marker undone && ! is_data_set_aside && ! is_gate_open; }
+
 # Once the rollback has moved the current data, it only needs to be finished.
 require_consent_to_drop_writes() {
-  if [[ -z "${OPTIONS['--drop-writes-since-restore']:-}" ]] && ! compgen -G "${RUN_DIR}/undone/*" >/dev/null; then
+  if [[ -z "${OPTIONS['--drop-writes-since-restore']:-}" ]] && ! has_any_file "${RUN_DIR}"/undone/*; then
     die 78 "the restored cluster may have accepted writes, and a rollback replaces its data on ${HOST}" \
       'to give them up, add --drop-writes-since-restore'
   fi
 }
 
-has_live_data() { [[ -d etcd/member/wal ]] && is_data_set_aside; }
+has_live_data() {
+  if [[ ! -d etcd/member/wal ]] || is_original_back; then return 1; fi
+  has_stage cleared rejoined || has_data_to_put_back || is_gate_open
+}
 
-# Asks this host's etcd or, if that is stopped, the recovery host's.
+# Asks this host's etcd or, if that is stopped, the recovery host's, or that of any other member.
 require_not_voting() {
-  local peer_url voters
+  local host voters
   load_credentials "${DATA_DIR}" || true # the certificates are enough
-  for peer_url in "${PEER_URL}" "${PEER_URL_OF["${RECOVERY_HOST}"]}"; do
-    if ! is_listening "${peer_url}"; then continue; fi
-    if ! voters=$(get_known_voters "${peer_url}"); then
-      die 75 "etcd at ${peer_url} does not list its members" 'run this script again in a minute'
-    elif is_listed "${HOST}" "${voters}"; then
-      die 78 "${HOST} is a voting member of the restored cluster" \
-        'keep that cluster; if it has lost quorum, recover it again: bash recover.sh'
-    fi
+  if is_listening "${PEER_URL}"; then
+    host="${HOST}"
+  elif is_listening "${PEER_URL_OF["${RECOVERY_HOST}"]}"; then
+    host="${RECOVERY_HOST}"
+  else
+    host=$(find_server_of_recovery "${RECOVERY_ID%.*}")
+  fi
+  if [[ -z "${host}" ]]; then
     return
+  elif ! voters=$(get_known_voters "${PEER_URL_OF["${host}"]}"); then
+    die 75 "etcd at ${PEER_URL_OF["${host}"]} does not list its members" 'run this script again in a minute'
+  elif is_listed "${HOST}" "${voters}"; then
+    die 78 "${HOST} is a voting member of the restored cluster" \
+      'keep that cluster; if it has lost quorum, recover it again: bash recover.sh'
+  fi
+}
+
+# Requires entries of before/, unless an interrupted rollback may have put them back.
+require_original() {
+  local name
+  if has_any_file "${RUN_DIR}"/undone/*; then return; fi
+  for name in "$@"; do
+    if ! has_marker "before/${name}"; then die_incomplete "before/${name}"; fi
   done
 }
 
@@ -152,10 +193,27 @@ put_back_data() {
 
 # ---- functions
 
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+
+# == data-directory.sh
+
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
 }
 
 # Data is set aside by renaming, which is atomic only within one writable file system.
@@ -201,7 +259,7 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+# == lists.sh
 
 # Succeeds if the first argument equals one of the others.
 is_one_of() {
@@ -220,6 +278,8 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# == network.sh
 
 # Prints the IP addresses of a host name or address.
 get_ip_addresses() {
@@ -251,6 +311,13 @@ has_address() {
   return 1
 }
 
+# Prints a URL with another address in it.
+get_url_at() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
 # Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
 is_listening() {
   local endpoint="${1#*://}" seconds="${2:-3}"
@@ -259,12 +326,24 @@ is_listening() {
   timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
 }
 
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening() (
+  local seconds="$1"
+  local endpoint
+  for endpoint in "${@:2}"; do
+    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
+  done
+  wait
+)
+
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
 }
+
+# == options.sh
 
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
@@ -309,6 +388,8 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# == output.sh
+
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
@@ -322,7 +403,9 @@ log() {
 
 info() {
   local text="$1"
-  print_line "${text}"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
   log "${text}"
 }
 
@@ -340,6 +423,30 @@ die() {
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
 }
+
+# == sudo.sh
+
+# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
+# that advice can be pasted. Errors and progress reports only name commands.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_commands)"
+  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_commands() {
+  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+}
+
+# == time.sh
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -388,6 +495,8 @@ die_waiting() {
   local limit="$1" subject="$2"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
 }
+
+# == tools.sh
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
@@ -458,6 +567,30 @@ require_base_tools() {
   fi
 }
 
+# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
+# a damaged file, so this comes before any other check.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
+# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
 # Shows the changes that the header of a script lists for the command of one step, or for all steps.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
@@ -482,7 +615,7 @@ get_listed_changes() {
       selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
       conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
     }
-    selected && sub(/^# +[0-9]+ /, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
 # Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
@@ -501,6 +634,13 @@ fill_in_variables() {
   done
   printf '%s\n' "${filled}"
 }
+
+# == new-addresses.sh
+# A host may have another IP address than the inventory gives it. The variables that hold its address are then
+# rewritten when a script starts, so that no other function needs to know.
+#
+# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
+# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Applies the moves recorded in the first of these data directories that has any, and then those in the options.
 load_new_addresses() {
@@ -573,12 +713,20 @@ record_new_addresses() {
 
 has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done | sort
+  done
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -593,10 +741,102 @@ replace_former_addresses() {
   sed -E "${program}"
 }
 
+# == translation.sh
+# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
+# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses)
+  if [[ -z "${translated}" ]]; then return 1; fi
+  for ip_address in $(get_ip_addresses "${address}" || true); do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
+# While the Control Plane is stopped, a refused connection is the sign that this one does.
+require_hairpin() {
+  local status=0 timed_out=124
+  is_listening "${API_URL}" || status="$?"
+  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: REVISION_OF, STATE_OF, VOTERS_OF
+
+# == api.sh
+
+# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo unknown ;;
+  esac
+}
+
+# == etcd-client.sh
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+etcdctl_within() {
+  local seconds="$1"
+  # shellcheck disable=SC2034  # read by report_failure
+  local etcd_request="${*:2}"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+}
+
+# == members.sh
+
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or unknown: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo unknown ;;
+  esac
 }
 
 # Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
@@ -606,6 +846,101 @@ get_known_voters() {
     | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
         | select(length > 0) | join(",")' 2>/dev/null
 }
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+probe_server() {
+  local host="$1"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # Its certificate may not cover its new address yet.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
+    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='unknown' voters revision
+  has_leader=$(probe_leader "${client_url}")
+  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local answers answer host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if (($# == 0)); then return; fi
+  answers=$(
+    for host in "$@"; do
+      {
+        answer=$(probe_server "${host}") || answer='unknown'
+        echo "${host} ${answer}"
+      } &
+    done
+    wait
+  )
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+# Prints the surveyed servers that are in a state, apart from this host.
+get_other_servers_in() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == credentials.sh
 
 # The password goes into the environment, because any user can read a command line.
 load_credentials() {
@@ -619,16 +954,26 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
+# == machine.sh
+
 # Requires that this machine is HOST, and has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
-  if ! has_address "${ADDRESS}"; then
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address)"
-  fi
+  require_host_address
   require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
 }
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
@@ -642,6 +987,8 @@ require_machine_id() {
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
+
+# == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
 # unless the command has taken effect.
@@ -693,6 +1040,10 @@ probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
 }
 
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
+
 # Prints the spec of a service if this command is an update of it that must not be repeated.
 get_spec_before_update() {
   if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
@@ -734,6 +1085,8 @@ probe_service_existence() {
   fi
 }
 
+# == swarm/service.sh
+
 require_service_manager() { require_commands 'docker'; }
 
 # Prints running or stopped for this host's Control Plane.
@@ -772,14 +1125,14 @@ kill_containers() {
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
 }
 
-# A rollback on a returning host must be able to keep its Control Plane stopped, by the hold or by scaling it down.
+# A rollback on a returning host must be able to keep its Control Plane stopped, by the gate or by scaling it down.
 require_stoppable_service() {
-  local leader state held
+  local leader state gated
   leader=$(probe_swarm_leader)
   state=$(get_service_state)
   if [[ "${leader}" == 'elected' || "${state}" == 'stopped' ]]; then return; fi
-  held=$(get_latest_container | jq 'any(.Mounts[]; .Destination == "/plan-recovery")')
-  if [[ "${held}" != 'true' ]]; then
+  gated=$(get_latest_container | jq 'any(.Mounts[]; .Destination == "/plan-recovery")')
+  if [[ "${gated}" != 'true' ]]; then
     die 78 "${SERVICE} is running, and this machine cannot scale it down" \
       "on a Swarm manager: docker service scale --detach ${SERVICE}=0, then run this script again"
   fi
@@ -791,12 +1144,96 @@ stop_service_for_rollback() {
   if [[ "${leader}" == 'elected' ]]; then stop_service; else kill_containers; fi
 }
 
-# Markers are entries of RUN_DIR that record how far a recovery has come on this host:
-#   id           it has begun; holds RECOVERY_ID
-#   started      the restored cluster may have accepted writes
-#   cleared      this host has given up its old membership
-#   undone       a rollback has begun
-#   superseded   a later recovery has begun
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: RUN_DIR
+# State in $RUN_DIR: before
+# State in plan-recovery/, on disk or in etcd: joined
+
+# == progress.sh
+# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
+# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+
+# Prints the state of the recovery in a directory: how it was given up, or else its stage.
+#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
+#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
+#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Only the recovery host has the file `source`.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the recovery that began last in a plan-recovery directory, under any plan, or nothing.
+# Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
+get_current_run() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # not snapshots/, which may hang
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}")
+  is_one_of "${state}" "$@"
+}
+
+# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
+has_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}")
+  is_one_of "${stage}" "$@"
+}
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -822,7 +1259,33 @@ select_latest_run() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
+# Sets RUN_DIR to the recovery that began last on this host or, if that has another plan, to this plan's latest.
+select_current_run() {
+  RUN_DIR=$(get_current_run plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
+}
+
+# Prints another server that has a leader in the cluster which a recovery, PLAN-N, has restored, or nothing.
+find_server_of_recovery() {
+  local name="$1"
+  local host published
+  survey_servers "${OTHER_SERVERS[@]}"
+  for host in $(get_other_servers_in serving); do
+    if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
+      && [[ "${published%.*}" == "${name}" ]]; then
+      echo "${host}"
+      return
+    fi
+  done
+}
+
+# The gate is a directory that exists only on hosts whose data belongs to this recovery. A gated service cannot start
+# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
+is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
 close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
+
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 require_matching_incident() {
   local number="${RUN_DIR##*-}"
@@ -830,6 +1293,11 @@ require_matching_incident() {
     die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
   fi
 }
+
+# == set-aside.sh
+# A recovery deletes no data. What it replaces goes to RUN_DIR/before, from where a rollback puts it back.
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
 # ---- runtime: the same in every script
 
@@ -941,6 +1409,7 @@ main() {
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
+  require_no_busybox
   require_commands flock
   enter_data_dir
   use_bundled_tools
@@ -964,7 +1433,7 @@ set -Eeuo pipefail
 shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
-SELF=$(realpath -- "$0")
+SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag

@@ -171,8 +171,8 @@ wait_for_task() {
   debug "The Control Plane ran ${subject} ${period}"
 }
 
-# Fails if the task stalls, and says why in LAST_STATE. A node that follows a busy source always seems to make progress,
-# so it also fails after a day.
+# Fails if the task stalls, and says why in LAST_STATE. A copy that never catches up with a busy source seems to make
+# progress, so it also fails after a day.
 follow_task() {
   local subject="$1" path="$2" database="$3"
   local started elapsed status sample progress='' progressed=0 next_report=5
@@ -197,7 +197,7 @@ follow_task() {
 get_task_progress() {
   local path="$1" database="$2"
   local log directory copied='[]' keys='{}'
-  log=$(api_get "${path}/log?limit=1" 2>/dev/null) || return
+  log=$(api_get "${path}/log?limit=100" 2>/dev/null) || return
   if [[ -n "${database}" ]]; then
     directory=$(get_database_directory "${database}")
     copied=$(jq -c '.copied // []' "${directory}/record.json")

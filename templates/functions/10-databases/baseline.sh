@@ -2,7 +2,7 @@
 # with its disk, so every backup records them in etcd as the database's baseline.
 
 # Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
-get_profiles() (
+get_profiles() {
   local database="$1" database_file="$2"
   local name instances instance sql database_resources
   # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
@@ -10,14 +10,16 @@ get_profiles() (
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")
   sql=$(sql_node_profile)
-  for instance in ${instances}; do
-    ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/profile.${instance}" &
-  done
-  wait
+  ( # so that it waits for no other job
+    for instance in ${instances}; do
+      ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/profile.${instance}" &
+    done
+    wait
+  )
   for instance in ${instances}; do
     jq -c --arg instance "${instance}" 'values | {(.node): (. + {$instance})}' "${SCRATCH}/profile.${instance}"
   done | jq -sc 'add // {}'
-)
+}
 
 # Prints {NODE: PROFILE} as of the last backup, or {}.
 get_baseline() {
