@@ -32,16 +32,25 @@ export function findDraft(line: string): string | undefined {
 
 function listQuestions(value: unknown, path: readonly string[] = []): readonly string[] {
   if (typeof value === 'string') return value.startsWith('??') ? [path.join('.')] : [];
-  return Object.entries(value ?? {}).flatMap(([key, inner]) => listQuestions(inner, [...path, key]));
+  return Object.entries(value ?? {}).flatMap(([key, inner]) =>
+    listQuestions(inner, [...path, key]),
+  );
 }
 
 function record([program = '', ...options]: readonly string[]): readonly RecordedCommand[] {
   const cwd = prepareJobs();
   const recorded = commandLines.map((line) => {
-    const exit = spawnSync(program, [...options, ...line.split(' ')], { cwd, stdio: 'ignore' }).status;
+    const exit = spawnSync(program, [...options, ...line.split(' ')], {
+      cwd,
+      stdio: 'ignore',
+    }).status;
     const draft = findDraft(line);
     if (draft === undefined || !existsSync(join(cwd, draft))) return { line, exit };
-    return { line, exit, questions: listQuestions(JSON.parse(readFileSync(join(cwd, draft), 'utf8'))) };
+    return {
+      line,
+      exit,
+      questions: listQuestions(JSON.parse(readFileSync(join(cwd, draft), 'utf8'))),
+    };
   });
   rmSync(cwd, { recursive: true });
   return recorded;
