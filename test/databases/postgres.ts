@@ -63,6 +63,7 @@ export function answerQuery(
             extensions: [],
             ...answers.spock,
           },
+    'plan.duplicates': () => [],
     'spock.exception_log': () => [],
     'spock.sync_event': answers.syncEvent ?? (() => position),
     // The removal of a host asks this too.

@@ -111,6 +111,17 @@ finish_after() {
   finish_after "${restore}" host-1 host-2 host-3
 }
 
+@test "recover/1: recover.sh --json says all that it said at cb1fd744" {
+  local bundle reports=()
+  world_after "cb1fd744/${restore}"
+  for bundle in "cb1fd744/${three}" "${three}"; do
+    run --separate-stderr on_machine host-1 "${GENERATED}/${bundle}/recover.sh" --json
+    assert_ended 3
+    reports+=("${output}")
+  done
+  assert jq -se '.[0].format == "recover/1" and .[1] * .[0] == .[1]' <<<"${reports[*]}"
+}
+
 # bats test_tags=exhaustive
 @test "cb1fd744 stopped after any other script: the current scripts finish the same recovery" {
   finish_after "${prepare}" host-1 host-2 host-3

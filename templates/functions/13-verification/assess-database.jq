@@ -36,7 +36,7 @@ input | . as $database | input as $evidence | input as $gaps
     else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
 
 [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
-  (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies),
+  (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies, judge_duplicates),
   ($gaps[] | judge_gap)] as $findings
 | (.spec.nodes | length) as $nodes
 | {

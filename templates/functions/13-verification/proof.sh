@@ -6,6 +6,7 @@
 #   progress       of a primary: see sql_progress
 #   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
 #   received       of a primary: how far it has got in the WAL of each other node since
+#   duplicates     of a primary: see sql_duplicated_tables
 #   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
 #   has_caught_up  of a replica: whether it has the primary's commits
 #   is_contained   of a replica: whether the primary has its latest commits
@@ -66,6 +67,8 @@ collect_replication_evidence() {
   ask_instances "${database}" "${primaries}" sync_event "${name}" "${sql}"
   sql=$(sql_progress)
   ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
+  sql=$(sql_duplicated_tables)
+  ask_instances "${database}" "${primaries}" duplicates "${name}" "${sql}"
 }
 
 # A replica can stream from a primary whose history is not its own, so their commits are compared both ways.

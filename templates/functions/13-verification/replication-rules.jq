@@ -32,6 +32,17 @@ def judge_subscription($provider; $had_failed):
 def judge_copies:
   .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
 
+# Copies of one row have the same commit time, and only the first is kept. Deletes in such a table do not replicate.
+def judge_duplicates:
+  .node_name as $node | select(.spock)
+  | if .duplicates == null then unknown("could not check the tables without a key on \($node) for duplicates")
+    else .duplicates[]
+      | problem("\($node) has received rows of \(.) twice after a crash: " + advise($node;
+        "DELETE FROM ONLY \(.) WHERE ctid = ANY (ARRAY(SELECT ctid FROM (SELECT ctid, dense_rank() OVER ("
+        + "PARTITION BY ROW(t.*)::text, pg_xact_commit_timestamp(xmin) ORDER BY age(xmin) DESC) AS copy FROM ONLY \(.) AS t "
+        + "WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0) AS copies WHERE copy > 1));"))
+      + {is_final: true} end;
+
 # See find-gaps.jq. Waiting closes a gap only if a replicated statement was on its way.
 def judge_gap:
   problem(if .sql then "\(.text): \(advise(.node; .sql))" else .text end)

@@ -28,7 +28,7 @@ respond() {
     *is_replaying*) print_state ;;
     *jsonb_each_text*) compare_commits "${sql}" ;;
     *has_large_objects*) print_profile ;;
-    *spock.exception_log*) echo '[]' ;;
+    *spock.exception_log* | *plan.duplicates*) echo '[]' ;;
     *spock_gen_slot_name*) print_peers ;;
     *get_lsn_from_commit_ts*) printf '%s\n' "${LSN}" ;;
     *plan_recovery_* | *pg_replication_origin_advance*) ;;
