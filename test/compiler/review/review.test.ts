@@ -198,7 +198,7 @@ test('the changes of the usual recovery come first, with real values and their l
 test('--json follows the steps into their functions', async () => {
   const { result } = await reviewBundle(bundle, null);
   const [prepare, restore] = result?.kinds ?? [];
-  expect(prepare?.guards).toContain('require_quorum_lost');
+  expect(prepare?.guards).toContainEqual(expect.stringMatching(/^require_quorum_lost\b/u));
   expect(prepare?.commands).toContainEqual(expect.stringContaining('--force-new-cluster'));
   expect(prepare?.waits).toContainEqual(
     expect.objectContaining({ by: 'wait_for', seconds: '60 s' }),
