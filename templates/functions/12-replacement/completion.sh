@@ -11,6 +11,7 @@ complete_node() {
   close_gaps "${database}" "${node}" extension,set,table
   copy_own_sets "${database}" "${node}"
   close_gaps "${database}" "${node}" subscription
+  drop_repeated_rows "${database}" "${node}"
   restore_sequences "${database}" "${node}"
   close_gaps "${database}" "${node}" view
   report_uncopied_data "${database}" "${node}"
@@ -29,6 +30,15 @@ probe_comparison() {
 read_comparison() {
   local node="$1" filter="$2"
   jq -r "${filter}" "${SCRATCH}/comparison-${node}.json"
+}
+
+# Prints the answer of the primary of a node in the comparison, or null.
+ask_node() {
+  local database="$1" node="$2" target="$3" sql="$4"
+  local name instance
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
+  instance=$(read_comparison "${node}" ".profiles[\"${target}\"].instance")
+  ask_instance "${database}" "${instance}" "${name}" "${sql}"
 }
 
 # Runs statements on the primary of a node in the comparison.
@@ -115,6 +125,35 @@ wait_until_received() {
   fi
 }
 
+# Under load, the Control Plane lets a third node resume a little before the point at which the source was copied. In a
+# table without a key, those rows arrive twice.
+drop_repeated_rows() {
+  local database="$1" node="$2"
+  local source others provider sql repeated surplus='null'
+  source=$(read_comparison "${node}" '.profiles[.rebuilt].source // empty')
+  others=$(read_comparison "${node}" '.profiles[.rebuilt] | (.subscriptions | keys) - [.source] | .[]')
+  if [[ -z "${source}" || -z "${others}" ]]; then return 0; fi
+  for provider in ${others}; do
+    wait_until_received "${database}" "${node}" "${node}" "${provider}"
+    wait_until_received "${database}" "${node}" "${source}" "${provider}"
+  done
+  sql=$(sql_find_repeated_rows)
+  repeated=$(ask_node "${database}" "${node}" "${node}" "${sql}")
+  if jq -e '.tables == {}' <<<"${repeated}" >/dev/null; then return 0; fi
+  if [[ "${repeated}" != 'null' ]]; then
+    sql=$(sql_count_surplus_rows repeated="${repeated}")
+    surplus=$(ask_node "${database}" "${node}" "${source}" "${sql}")
+  fi
+  if [[ "${surplus}" == 'null' ]]; then
+    add_repair_note "${database}" "could not tell whether ${node} has got rows twice in its tables without a key"
+  elif [[ "${surplus}" != '[]' ]]; then
+    info "Deleting the rows that node ${node} of database ${database} has received twice"
+    sql=$(sql_delete_surplus_rows surplus="${surplus}")
+    # Irreversible: psql DELETE FROM ONLY ... (on the rebuilt node: rows that it has more often than its source)
+    change_node "${database}" "${node}" "${node}" "${sql}"
+  fi
+}
+
 restore_sequences() {
   local database="$1" node="$2"
   local sequences sequence sql
@@ -130,11 +169,9 @@ restore_sequences() {
 # Says what no other node could give to a copy.
 report_uncopied_data() {
   local database="$1" node="$2"
-  local name instance sql discarded findings kind text
-  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  instance=$(read_comparison "${node}" '.profiles[.rebuilt].instance')
+  local sql discarded findings kind text
   sql=$(sql_discarded_changes)
-  discarded=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  discarded=$(ask_node "${database}" "${node}" "${node}" "${sql}")
   findings=$(jq_describe_uncopied_data -r --argjson discarded "${discarded}" "${SCRATCH}/comparison-${node}.json")
   if [[ -z "${findings}" ]]; then return 0; fi
   while read -r kind text; do

@@ -24,3 +24,19 @@ test('rows that were applied twice are found, and the statement keeps those that
   expect(sql('n2', 'SELECT count(*) FROM "Audit Log"')).toBe('3');
   expectExit(await verify(), 0, /db1 +ok/u);
 }, 240_000);
+
+test('a copied node loses the rows that it has more often than its source, and no others', async () => {
+  const { sql, replicate, rebuild, call } = await startNodes('n1', 'n2', 'n3');
+  await replicate(
+    'n3',
+    `CREATE TABLE "Audit Log" (t text); INSERT INTO "Audit Log" VALUES ('a'), ('b')`,
+  );
+  await rebuild('n2');
+  // n3 sends `a` again, and a second `b` for the first time.
+  const origin =
+    "SELECT pg_replication_origin_create('o'); SELECT pg_replication_origin_session_setup('o');";
+  sql('n2', origin + apply(1, "('a')") + apply(2, "('b')"));
+  sql('n1', origin + apply(2, "('b')"));
+  expectExit(await call('re-add-host-1', 'complete_node db1 n2'), 0, 'has received twice');
+  expect(sql('n2', `SELECT string_agg(t, '' ORDER BY t) FROM "Audit Log"`)).toBe('abb');
+}, 240_000);
