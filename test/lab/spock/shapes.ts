@@ -117,8 +117,10 @@ async function loseWithYoungReplica(incident: Incident, survivor: string): Promi
   const sql =
     "SELECT pg_postmaster_start_time() FROM pg_stat_wal_receiver WHERE status = 'streaming'";
   const [before] = await queryInstance(cluster, node, survivor, sql);
-  const request = `curl --fail --silent --show-error --data '{"force": true}' localhost:8888/reinitialize`;
-  await runInInstance(cluster, instanceOf(node, survivor), ['sh', '-c', request]);
+  // Patroni copies an instance afresh if it has no data.
+  const wipe =
+    'cd /opt/pgedge/data && mv pgdata wiped && kill -QUIT "$(head -n 1 wiped/postmaster.pid)" && rm -r wiped';
+  await runInInstance(cluster, instanceOf(node, survivor), ['sh', '-c', wipe]);
   await until(`the new replica of ${node.name}`, 300, async () => {
     const started = (await attemptScript(cluster, node, sql, { hostId: survivor })).stdout.trim();
     return (started !== '' && started !== before) || sleep(1000, null);
