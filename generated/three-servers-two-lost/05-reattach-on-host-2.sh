@@ -5,7 +5,7 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
 # Only its etcd membership is replaced. The old etcd/ is set aside, not deleted.
-# Cannot be undone: etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it), if a database node has replicas; psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary), if a database node has replicas; on rarer paths, the changes that its header marks with "!".
+# Cannot be undone: promoting a database replica that was waiting for this host, or replacing its Swarm node.
 #
 # Options:
 #   --apply   make the changes
@@ -141,7 +141,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--swarm-token-file']='FILE'
 )
-readonly IRREVERSIBLE='etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it), if a database node has replicas; psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary), if a database node has replicas; on rarer paths, the changes that its header marks with "!".'
+readonly IRREVERSIBLE='promoting a database replica that was waiting for this host, or replacing its Swarm node.'
 
 # ---- main: the preflight checks, then the steps.
 

@@ -6,7 +6,7 @@
 #
 # Run it again at any time: it verifies again, and reports what is left to do. To prove replication and archiving,
 # it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It writes no user data.
-# Cannot be undone: psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary), if a replica has been promoted while another node was away.
+# Cannot be undone: after a promotion, setting the position at which the other nodes resume.
 #
 # Options:
 #   --apply   make the changes
@@ -114,7 +114,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--skip-verification']='DB,DB'
 )
-readonly IRREVERSIBLE='psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary), if a replica has been promoted while another node was away.'
+readonly IRREVERSIBLE='after a promotion, setting the position at which the other nodes resume.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -2973,6 +2973,7 @@ jq_list_missing_redundancy() {
 #   progress       of a primary: see sql_progress
 #   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
 #   received       of a primary: how far it has got in the WAL of each other node since
+#   duplicates     of a primary: see sql_duplicated_tables
 #   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
 #   has_caught_up  of a replica: whether it has the primary's commits
 #   is_contained   of a replica: whether the primary has its latest commits
@@ -3033,6 +3034,8 @@ collect_replication_evidence() {
   ask_instances "${database}" "${primaries}" sync_event "${name}" "${sql}"
   sql=$(sql_progress)
   ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
+  sql=$(sql_duplicated_tables)
+  ask_instances "${database}" "${primaries}" duplicates "${name}" "${sql}"
 }
 
 # A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
@@ -3381,6 +3384,17 @@ jq_assess_database() {
     def judge_copies:
       .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
 
+    # Copies of one row have the same commit time, and only the first is kept. Deletes in such a table do not replicate.
+    def judge_duplicates:
+      .node_name as $node | select(.spock)
+      | if .duplicates == null then unknown("could not check the tables without a key on \($node) for duplicates")
+        else .duplicates[]
+          | problem("\($node) has received rows of \(.) twice after a crash: " + advise($node;
+            "DELETE FROM ONLY \(.) WHERE ctid = ANY (ARRAY(SELECT ctid FROM (SELECT ctid, dense_rank() OVER ("
+            + "PARTITION BY ROW(t.*)::text, pg_xact_commit_timestamp(xmin) ORDER BY age(xmin) DESC) AS copy FROM ONLY \(.) AS t "
+            + "WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0) AS copies WHERE copy > 1));"))
+          + {is_final: true} end;
+
     # See find-gaps.jq. Waiting closes a gap only if a replicated statement was on its way.
     def judge_gap:
       problem(if .sql then "\(.text): \(advise(.node; .sql))" else .text end)
@@ -3420,7 +3434,7 @@ jq_assess_database() {
         else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
 
     [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
-      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies),
+      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies, judge_duplicates),
       ($gaps[] | judge_gap)] as $findings
     | (.spec.nodes | length) as $nodes
     | {
@@ -3444,6 +3458,38 @@ jq_assess_database() {
 sql_close_wal_segment() {
   cat <<'SQL'
     SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))
+SQL
+}
+
+# == duplicated-tables.sql
+
+# The tables without a key in which this node has applied a transaction twice. Spock does that if a subscriber and its
+# provider have both crashed. Tables are read only if a provider's commit times have gone back or repeated.
+sql_duplicated_tables() {
+  cat <<'SQL'
+    SET plan.duplicates = '[]';
+    DO $$ DECLARE times timestamptz[]; member regclass; has_duplicates boolean; names text[] := '{}';
+    BEGIN
+      SELECT array_agg(DISTINCT timestamp) INTO times FROM (
+        SELECT c.timestamp, max(c.timestamp) OVER (PARTITION BY c.roident ORDER BY id) AS latest,
+          count(*) OVER (PARTITION BY c.roident, c.timestamp) AS commits
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(greatest(next - 100000, 3), next) AS id,
+          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+        WHERE c.roident <> 0) AS applied
+      WHERE timestamp < latest OR commits > 2; -- Spock records its progress in a second commit
+      FOR member IN SELECT oid FROM pg_class WHERE relkind = 'r' AND times IS NOT NULL
+        AND oid IN (SELECT set_reloid FROM spock.replication_set_table)
+        AND oid NOT IN (SELECT indrelid FROM pg_index WHERE indisprimary OR indisreplident)
+      LOOP
+        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s AS t WHERE pg_xact_commit_timestamp(xmin) IN (SELECT unnest($1))
+          GROUP BY ROW(t.*)::text, pg_xact_commit_timestamp(xmin) HAVING count(DISTINCT xmin::text) > 1)', member)
+        INTO has_duplicates USING times;
+        IF has_duplicates THEN names := names || (pg_identify_object('pg_class'::regclass, member, 0)).identity; END IF;
+      END LOOP;
+      PERFORM set_config('plan.duplicates', to_jsonb(names)::text, false);
+    END $$;
+    SELECT current_setting('plan.duplicates')
 SQL
 }
 

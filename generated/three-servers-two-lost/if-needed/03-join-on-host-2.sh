@@ -5,7 +5,7 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
 # For a new machine, or a host that was removed with if-needed/01-remove-host-2-on-host-1.sh. Any old data is set aside, not deleted.
-# Cannot be undone: docker node demote <old node>; docker node rm --force <old node>; on rarer paths, the changes that its header marks with "!".
+# Cannot be undone: removing the old machine from the Swarm, and taking this one out of any other Swarm.
 #
 # Options:
 #   --apply   make the changes
@@ -101,7 +101,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--swarm-token-file']='FILE'
 )
-readonly IRREVERSIBLE='docker node demote <old node>; docker node rm --force <old node>; on rarer paths, the changes that its header marks with "!".'
+readonly IRREVERSIBLE='removing the old machine from the Swarm, and taking this one out of any other Swarm.'
 
 # ---- main: the preflight checks, then the steps.
 

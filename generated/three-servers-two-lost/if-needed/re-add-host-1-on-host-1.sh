@@ -61,6 +61,7 @@
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  @catch_up:6
 #       psql SELECT spock.sub_resync_table(...)  (on the rebuilt node)  @copy_own_sets:17
 #       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  @copy_own_sets:26
+#     ! psql DELETE FROM ONLY ...  (on the rebuilt node: rows that it has more often than its source)  @drop_repeated_rows:25
 #       psql ALTER SEQUENCE ...  (on the rebuilt node only: its old range, after its last key)  @restore_sequences:8
 #       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
 #       docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:13
@@ -105,6 +106,7 @@
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  [if a node is copied]  @catch_up:6
 #       psql SELECT spock.sub_resync_table(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:17
 #       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:26
+#     ! psql DELETE FROM ONLY ...  (on the rebuilt node: rows that it has more often than its source)  [if a node is copied]  @drop_repeated_rows:25
 #       psql ALTER SEQUENCE ...  (on the rebuilt node only: its old range, after its last key)  [if a node is copied]  @restore_sequences:8
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
@@ -278,8 +280,8 @@ require_verified_nodes() {
   findings=$(jq -r '(.problems + .unknowns)[]' "${SCRATCH}/row.json")
   while read -r finding; do warn "database ${database}: ${finding}"; done <<<"${findings:-it could not be read}"
   die 75 "node ${closed//,/, } of database ${database} stays closed to clients" \
-    "follow the warnings above (see Closed nodes in replacing-hosts.md), then run this script again. To open it as it is, \
-add --skip-verification ${database}"
+    "follow the warnings above (see Closed nodes in replacing-hosts.md), then run this script again. To open it \
+as it is, add --skip-verification ${database}"
 }
 
 # Prints verified, final if waiting would not help, or the first finding. Saves the database's row to a file.
@@ -2235,6 +2237,7 @@ complete_node() {
   close_gaps "${database}" "${node}" extension,set,table
   copy_own_sets "${database}" "${node}"
   close_gaps "${database}" "${node}" subscription
+  drop_repeated_rows "${database}" "${node}"
   restore_sequences "${database}" "${node}"
   close_gaps "${database}" "${node}" view
   report_uncopied_data "${database}" "${node}"
@@ -2253,6 +2256,15 @@ probe_comparison() {
 read_comparison() {
   local node="$1" filter="$2"
   jq -r "${filter}" "${SCRATCH}/comparison-${node}.json"
+}
+
+# Prints the answer of the primary of a node in the comparison, or null.
+ask_node() {
+  local database="$1" node="$2" target="$3" sql="$4"
+  local name instance
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
+  instance=$(read_comparison "${node}" ".profiles[\"${target}\"].instance")
+  ask_instance "${database}" "${instance}" "${name}" "${sql}"
 }
 
 # Runs statements on the primary of a node in the comparison.
@@ -2339,6 +2351,35 @@ wait_until_received() {
   fi
 }
 
+# Under load, the Control Plane lets a third node resume a little before the point at which the source was copied. In a
+# table without a key, those rows arrive twice.
+drop_repeated_rows() {
+  local database="$1" node="$2"
+  local source others provider sql repeated surplus='null'
+  source=$(read_comparison "${node}" '.profiles[.rebuilt].source // empty')
+  others=$(read_comparison "${node}" '.profiles[.rebuilt] | (.subscriptions | keys) - [.source] | .[]')
+  if [[ -z "${source}" || -z "${others}" ]]; then return 0; fi
+  for provider in ${others}; do
+    wait_until_received "${database}" "${node}" "${node}" "${provider}"
+    wait_until_received "${database}" "${node}" "${source}" "${provider}"
+  done
+  sql=$(sql_find_repeated_rows)
+  repeated=$(ask_node "${database}" "${node}" "${node}" "${sql}")
+  if jq -e '.tables == {}' <<<"${repeated}" >/dev/null; then return 0; fi
+  if [[ "${repeated}" != 'null' ]]; then
+    sql=$(sql_count_surplus_rows repeated="${repeated}")
+    surplus=$(ask_node "${database}" "${node}" "${source}" "${sql}")
+  fi
+  if [[ "${surplus}" == 'null' ]]; then
+    add_repair_note "${database}" "could not tell whether ${node} has got rows twice in its tables without a key"
+  elif [[ "${surplus}" != '[]' ]]; then
+    info "Deleting the rows that node ${node} of database ${database} has received twice"
+    sql=$(sql_delete_surplus_rows surplus="${surplus}")
+    # Irreversible: psql DELETE FROM ONLY ... (on the rebuilt node: rows that it has more often than its source)
+    change_node "${database}" "${node}" "${node}" "${sql}"
+  fi
+}
+
 restore_sequences() {
   local database="$1" node="$2"
   local sequences sequence sql
@@ -2354,11 +2395,9 @@ restore_sequences() {
 # Says what no other node could give to a copy.
 report_uncopied_data() {
   local database="$1" node="$2"
-  local name instance sql discarded findings kind text
-  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  instance=$(read_comparison "${node}" '.profiles[.rebuilt].instance')
+  local sql discarded findings kind text
   sql=$(sql_discarded_changes)
-  discarded=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  discarded=$(ask_node "${database}" "${node}" "${node}" "${sql}")
   findings=$(jq_describe_uncopied_data -r --argjson discarded "${discarded}" "${SCRATCH}/comparison-${node}.json")
   if [[ -z "${findings}" ]]; then return 0; fi
   while read -r kind text; do
@@ -3872,6 +3911,53 @@ sql_copy_tables() {
 SQL
 }
 
+# == count-surplus-rows.sql
+
+# Takes the result of find-repeated-rows.sql on a copy of this node. Returns [{name, hash, surplus}] for the rows that
+# the copy has more often than this node.
+sql_count_surplus_rows() {
+  fill_sql "$@" <<'SQL'
+    SET plan.repeated = :'repeated';
+    DO $$ DECLARE repeated jsonb := current_setting('plan.repeated'); member record; part jsonb; surplus jsonb := '[]';
+    BEGIN
+      FOR member IN SELECT key AS name, value AS counts FROM jsonb_each(repeated->'tables') LOOP
+        EXECUTE format('SELECT jsonb_agg(excess) FROM (
+          SELECT $1 AS name, md5(ROW(t.*)::text) AS hash, ($2->>md5(ROW(t.*)::text))::int - count(*) AS surplus
+          FROM ONLY %s AS t WHERE $2 ? md5(ROW(t.*)::text) AND coalesce(pg_xact_commit_timestamp(xmin) <= $3, true)
+          GROUP BY 2) AS excess WHERE surplus > 0', member.name::regclass)
+        INTO part USING member.name, member.counts, (repeated->>'cutoff')::timestamptz;
+        surplus := surplus || coalesce(part, '[]');
+      END LOOP;
+      PERFORM set_config('plan.surplus', surplus::text, false);
+    END $$;
+    SELECT current_setting('plan.surplus')
+SQL
+}
+
+# == delete-surplus-rows.sql
+
+# Deletes the rows that count-surplus-rows.sql has found. Deletes in a table without a key do not replicate.
+# Writes: DELETE, on this node only
+sql_delete_surplus_rows() {
+  fill_sql "$@" <<'SQL'
+    SET plan.surplus = :'surplus';
+    SET session_replication_role = replica;
+    DO $$ DECLARE member record;
+    BEGIN
+      FOR member IN SELECT name, jsonb_object_agg(hash, surplus) AS counts
+        FROM jsonb_to_recordset(current_setting('plan.surplus')::jsonb) AS (name regclass, hash text, surplus int)
+        GROUP BY 1
+      LOOP
+        EXECUTE format('DELETE FROM ONLY %1$s WHERE ctid = ANY (ARRAY(SELECT ctid FROM (
+          SELECT ctid, ($1->>md5(ROW(t.*)::text))::int AS surplus,
+            row_number() OVER (PARTITION BY md5(ROW(t.*)::text) ORDER BY pg_xact_commit_timestamp(xmin))
+          FROM ONLY %1$s AS t WHERE $1 ? md5(ROW(t.*)::text)) AS copies WHERE row_number <= surplus))', member.name)
+        USING member.counts;
+      END LOOP;
+    END $$
+SQL
+}
+
 # == describe-addition.jq
 
 # Reads the request that adds $hosts to $database, and says what they get.
@@ -3965,6 +4051,30 @@ SQL
 sql_enable_subscriptions() {
   cat <<'SQL'
     SELECT spock.sub_enable(sub_name) FROM spock.subscription WHERE NOT sub_enabled
+SQL
+}
+
+# == find-repeated-rows.sql
+
+# The rows of tables without a key that this node got both in its copy and from another node, up to the end of the copy.
+# Returns {cutoff, tables: {TABLE: {HASH: COUNT}}}. The application may have written such rows twice itself.
+sql_find_repeated_rows() {
+  cat <<'SQL'
+    DO $$ DECLARE cutoff timestamptz; member text; counts jsonb; tables jsonb := '{}';
+    BEGIN
+      SELECT max(pg_xact_commit_timestamp(xmin)) INTO cutoff FROM spock.local_sync_status;
+      FOR member IN SELECT (pg_identify_object('pg_class'::regclass, oid, 0)).identity FROM pg_class
+        WHERE relkind = 'r' AND oid IN (SELECT set_reloid FROM spock.replication_set_table)
+          AND oid NOT IN (SELECT indrelid FROM pg_index WHERE indisprimary OR indisreplident)
+      LOOP
+        EXECUTE format('SELECT jsonb_object_agg(hash, count) FROM (
+          SELECT md5(ROW(t.*)::text) AS hash, count(*) FROM ONLY %s AS t WHERE pg_xact_commit_timestamp(xmin) <= $1
+          GROUP BY 1 HAVING min(age(xmin)) < max(age(xmin))) AS repeated', member) INTO counts USING cutoff;
+        IF counts IS NOT NULL THEN tables := tables || jsonb_build_object(member, counts); END IF;
+      END LOOP;
+      PERFORM set_config('plan.repeated', jsonb_build_object('cutoff', cutoff, 'tables', tables)::text, false);
+    END $$;
+    SELECT current_setting('plan.repeated')
 SQL
 }
 
@@ -4301,6 +4411,7 @@ SQL
 #   progress       of a primary: see sql_progress
 #   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
 #   received       of a primary: how far it has got in the WAL of each other node since
+#   duplicates     of a primary: see sql_duplicated_tables
 #   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
 #   has_caught_up  of a replica: whether it has the primary's commits
 #   is_contained   of a replica: whether the primary has its latest commits
@@ -4361,6 +4472,8 @@ collect_replication_evidence() {
   ask_instances "${database}" "${primaries}" sync_event "${name}" "${sql}"
   sql=$(sql_progress)
   ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
+  sql=$(sql_duplicated_tables)
+  ask_instances "${database}" "${primaries}" duplicates "${name}" "${sql}"
 }
 
 # A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
@@ -4709,6 +4822,17 @@ jq_assess_database() {
     def judge_copies:
       .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
 
+    # Copies of one row have the same commit time, and only the first is kept. Deletes in such a table do not replicate.
+    def judge_duplicates:
+      .node_name as $node | select(.spock)
+      | if .duplicates == null then unknown("could not check the tables without a key on \($node) for duplicates")
+        else .duplicates[]
+          | problem("\($node) has received rows of \(.) twice after a crash: " + advise($node;
+            "DELETE FROM ONLY \(.) WHERE ctid = ANY (ARRAY(SELECT ctid FROM (SELECT ctid, dense_rank() OVER ("
+            + "PARTITION BY ROW(t.*)::text, pg_xact_commit_timestamp(xmin) ORDER BY age(xmin) DESC) AS copy FROM ONLY \(.) AS t "
+            + "WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0) AS copies WHERE copy > 1));"))
+          + {is_final: true} end;
+
     # See find-gaps.jq. Waiting closes a gap only if a replicated statement was on its way.
     def judge_gap:
       problem(if .sql then "\(.text): \(advise(.node; .sql))" else .text end)
@@ -4748,7 +4872,7 @@ jq_assess_database() {
         else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
 
     [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
-      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies),
+      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies, judge_duplicates),
       ($gaps[] | judge_gap)] as $findings
     | (.spec.nodes | length) as $nodes
     | {
@@ -4772,6 +4896,38 @@ jq_assess_database() {
 sql_close_wal_segment() {
   cat <<'SQL'
     SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))
+SQL
+}
+
+# == duplicated-tables.sql
+
+# The tables without a key in which this node has applied a transaction twice. Spock does that if a subscriber and its
+# provider have both crashed. Tables are read only if a provider's commit times have gone back or repeated.
+sql_duplicated_tables() {
+  cat <<'SQL'
+    SET plan.duplicates = '[]';
+    DO $$ DECLARE times timestamptz[]; member regclass; has_duplicates boolean; names text[] := '{}';
+    BEGIN
+      SELECT array_agg(DISTINCT timestamp) INTO times FROM (
+        SELECT c.timestamp, max(c.timestamp) OVER (PARTITION BY c.roident ORDER BY id) AS latest,
+          count(*) OVER (PARTITION BY c.roident, c.timestamp) AS commits
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(greatest(next - 100000, 3), next) AS id,
+          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+        WHERE c.roident <> 0) AS applied
+      WHERE timestamp < latest OR commits > 2; -- Spock records its progress in a second commit
+      FOR member IN SELECT oid FROM pg_class WHERE relkind = 'r' AND times IS NOT NULL
+        AND oid IN (SELECT set_reloid FROM spock.replication_set_table)
+        AND oid NOT IN (SELECT indrelid FROM pg_index WHERE indisprimary OR indisreplident)
+      LOOP
+        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s AS t WHERE pg_xact_commit_timestamp(xmin) IN (SELECT unnest($1))
+          GROUP BY ROW(t.*)::text, pg_xact_commit_timestamp(xmin) HAVING count(DISTINCT xmin::text) > 1)', member)
+        INTO has_duplicates USING times;
+        IF has_duplicates THEN names := names || (pg_identify_object('pg_class'::regclass, member, 0)).identity; END IF;
+      END LOOP;
+      PERFORM set_config('plan.duplicates', to_jsonb(names)::text, false);
+    END $$;
+    SELECT current_setting('plan.duplicates')
 SQL
 }
 

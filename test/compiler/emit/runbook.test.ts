@@ -91,7 +91,7 @@ test('every planned script has a checkbox, in order, under its host', () => {
   const boxes = [...text.matchAll(/^- \[ \] `(.+?)`: /gmu)].map(([, path]) => path);
   expect(boxes).toEqual(way.map(({ path }) => path));
   expect(text).toMatch(
-    /^### On s-2 \(10\.0\.1\.2\)\n\nPower it on.*\n\n- \[ \] `05-reattach-on-s-2\.sh`: .*\. 20 s to 1 min\.$/mu,
+    /^### On s-2 \(10\.0\.1\.2\)\n\nPower it on.*\n\n- \[ \] `05-reattach-on-s-2\.sh`: .*\. 20 s to 1 min\. \*\*Cannot be undone:\*\* promoting .*$/mu,
   );
 });
 

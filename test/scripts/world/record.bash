@@ -13,7 +13,7 @@ record_change() {
     while read -r former address; do set -- "${@//"${address}"/${former}}"; done <"${STATE_DIR}/moves"
   fi
   for directory in "${WORLD_SUITE}/changes" "${WORLD}/changes"; do
-    if [[ -d "${directory}" ]]; then printf '%s\0' "${COMMAND}" "$@" $'\x1e' >>"${directory}/${name}.calls"; fi
+    if [[ -d "${directory}" ]]; then append_call "${directory}/${name}.calls" "${COMMAND}" "$@"; fi
   done
 }
 
