@@ -119,7 +119,7 @@ async function loseWithYoungReplica(incident: Incident, survivor: string): Promi
   const [before] = await queryInstance(cluster, node, survivor, sql);
   // Patroni copies an instance afresh if it has no data.
   const wipe =
-    'cd /opt/pgedge/data && pid=$(head -n 1 pgdata/postmaster.pid) && mv pgdata "$(mktemp -d -p .)" && kill -QUIT "$pid"';
+    'cd /opt/pgedge/data && pid=$(head -n 1 pgdata/postmaster.pid) && mv pgdata "wiped.$pid" && kill -QUIT "$pid"';
   await runInInstance(cluster, instanceOf(node, survivor), ['sh', '-c', wipe]);
   await until(`the new replica of ${node.name}`, 300, async () => {
     const started = (await attemptScript(cluster, node, sql, { hostId: survivor })).stdout.trim();
