@@ -3482,7 +3482,8 @@ sql_duplicated_tables() {
         AND oid IN (SELECT set_reloid FROM spock.replication_set_table)
         AND oid NOT IN (SELECT indrelid FROM pg_index WHERE indisprimary OR indisreplident)
       LOOP
-        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s AS t WHERE pg_xact_commit_timestamp(xmin) IN (SELECT unnest($1))
+        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s AS t
+          WHERE pg_xact_commit_timestamp(xmin) IN (SELECT unnest($1))
           GROUP BY ROW(t.*)::text, pg_xact_commit_timestamp(xmin) HAVING count(DISTINCT xmin::text) > 1)', member)
         INTO has_duplicates USING times;
         IF has_duplicates THEN names := names || (pg_identify_object('pg_class'::regclass, member, 0)).identity; END IF;

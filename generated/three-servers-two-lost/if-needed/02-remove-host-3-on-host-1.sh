@@ -2819,7 +2819,7 @@ jq_keep_ports() {
         | select(($node.port // $request.spec.port) == 0 and .node_name == $node.name and .host_id == $node.host_ids[0])
         | select(.port > 0) | $node + {port}) // $node)
     | (.spec.services | arrays) |= map(. as $service
-      | first($resources["swarm.service_instance_spec"][]?
+      | first($resources | to_entries[] | select(.key | endswith(".service_instance_spec")).value[]
         | select($service.port == 0 and .service_spec.service_id == $service.service_id)
         | select(.host_id == $service.host_ids[0] and .port > 0) | $service + {port}) // $service)' "$@"
 }

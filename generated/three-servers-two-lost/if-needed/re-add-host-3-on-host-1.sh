@@ -3433,7 +3433,7 @@ jq_keep_ports() {
         | select(($node.port // $request.spec.port) == 0 and .node_name == $node.name and .host_id == $node.host_ids[0])
         | select(.port > 0) | $node + {port}) // $node)
     | (.spec.services | arrays) |= map(. as $service
-      | first($resources["swarm.service_instance_spec"][]?
+      | first($resources | to_entries[] | select(.key | endswith(".service_instance_spec")).value[]
         | select($service.port == 0 and .service_spec.service_id == $service.service_id)
         | select(.host_id == $service.host_ids[0] and .port > 0) | $service + {port}) // $service)' "$@"
 }
@@ -4092,7 +4092,8 @@ sql_duplicated_tables() {
         AND oid IN (SELECT set_reloid FROM spock.replication_set_table)
         AND oid NOT IN (SELECT indrelid FROM pg_index WHERE indisprimary OR indisreplident)
       LOOP
-        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s AS t WHERE pg_xact_commit_timestamp(xmin) IN (SELECT unnest($1))
+        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s AS t
+          WHERE pg_xact_commit_timestamp(xmin) IN (SELECT unnest($1))
           GROUP BY ROW(t.*)::text, pg_xact_commit_timestamp(xmin) HAVING count(DISTINCT xmin::text) > 1)', member)
         INTO has_duplicates USING times;
         IF has_duplicates THEN names := names || (pg_identify_object('pg_class'::regclass, member, 0)).identity; END IF;
