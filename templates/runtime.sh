@@ -125,7 +125,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  info "Done. Next: ${NEXT}"
+  advise "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail

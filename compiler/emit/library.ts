@@ -8,7 +8,7 @@ const orchestrators = ['swarm', 'systemd'] as const;
 type Orchestrator = (typeof orchestrators)[number];
 
 export interface Subject {
-  /** Such as `11-promotion`. A subject calls only those that sort before it. */
+  /** Such as `12-promotion`. A subject calls only those that sort before it. */
   readonly folder: string;
   /** Its heading and its functions for each orchestrator, including those that its jq and SQL files become. */
   readonly bash: Readonly<Record<Orchestrator, string>>;

@@ -46,7 +46,7 @@ export function parseLog(text: string): readonly Entry[] {
         changes: collect(/^run: (.*)/u).length,
         step: collect(/^== (\d\.\w+)/u).at(-1) ?? '',
         // plan/4 scripts wrote "Left out".
-        loss: collect(/^(?:Data loss|Left out): (.*)/u).join('; '),
+        loss: collect(/^(?:Data loss|At risk|Left out): (.*)/u).join('; '),
         fenced: [...new Set([...fenced].flatMap(([, hosts = '']) => hosts.split(',')))].join(' '),
       },
     ];

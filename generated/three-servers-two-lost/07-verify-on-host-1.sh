@@ -5,8 +5,9 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
 # Run it again at any time: it verifies again, and reports what is left to do. To prove replication and archiving,
-# it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It writes no user data.
-# Cannot be undone: after a promotion, setting the position at which the other nodes resume.
+# it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It compares the rows of all
+# nodes, and with --apply repairs the differences that the loss explains.
+# Cannot be undone: repairing rows, though the old ones are kept, and setting where nodes resume after a promotion.
 #
 # Options:
 #   --apply   make the changes
@@ -27,6 +28,7 @@
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
+#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  @run_comparison:12
 #   restart_hosts:
 #       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its gate)  @restart_hosts:13
 #   close_recovery:
@@ -36,11 +38,12 @@
 #   finish_promotions:  [if a replica has been promoted while another node was away]
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
-#       psql SELECT pg_create_logical_replication_slot(...)  [rarely, if the replica has no copy of a slot yet]  @open_promoted_node:15
-#       psql ALTER SYSTEM ... default_transaction_read_only  (on, until the new primary has its slots)  [rarely, if the replica has no copy of a slot yet]  @set_read_only:6
+#       psql SELECT pg_create_logical_replication_slot(...)  [rarely, if the replica has no copy of a slot yet]  @open_promoted_node:16
+#     ! psql SELECT setval(...)  (skips up to 10,000 keys that the old primary may have used)  [if an instance is left out]  @open_promoted_node:21
+#       psql ALTER SYSTEM ... default_transaction_read_only  (on, until the new primary is prepared)  [if an instance is left out, or the replica has no copy of a slot yet]  @set_read_only:6
 #       etcdctl del plan-recovery/promotions/<node>  @save_promotion:4
 #       etcdctl put plan-recovery/promotions/<node>  @save_promotion:7
-#       etcdctl put plan-recovery/repairs/<instance> ...  @note_missing_rows:4
+#       etcdctl put plan-recovery/losses/<database>/<loss>  @record_loss:6
 #       psql SELECT pg_current_xact_id()  (an empty transaction)  @move_subscription:8
 #     ! psql SELECT pg_replication_origin_advance(...)  (to the last commit that the subscriber shares with the new primary)  @move_subscription:13
 #       psql SELECT pg_copy_logical_replication_slot(...)  (gives a subscriber its slot back)  @resume_subscriber:16
@@ -50,6 +53,9 @@
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
+#     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a database has several nodes]  @repair_rows:6
+#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a database has several nodes]  @run_comparison:12
+#       etcdctl del --prefix plan-recovery/losses/<database>/  [if a database has several nodes]  [if a replica has been promoted]  @forget_losses:7
 #       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @save_repair_notes:9
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -57,7 +63,7 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" GUIDED="${GUIDED:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -114,12 +120,11 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--skip-verification']='DB,DB'
 )
-readonly IRREVERSIBLE='after a promotion, setting the position at which the other nodes resume.'
+readonly IRREVERSIBLE='repairing rows, though the old ones are kept, and setting where nodes resume after a promotion.'
 
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
-  local repair_notes
   require_own_host
   require_restored_cluster
   load_host_entries
@@ -135,10 +140,14 @@ preflight() {
   if ((${#RESTARTS[@]} > 0)) || is_corrected_stack_pending; then return; fi
   if has_marker "${SELF##*/}.done" && ! is_corrected_inventory_pending; then
     verify_cluster
+    DATABASE_ROWS=$(build_database_report)
+    compare_databases
+    if has_pending_repairs; then
+      if is_dry_run; then report_databases; fi
+      return
+    fi
     report_cluster
     report_databases
-    repair_notes=$(list_new_repair_notes)
-    if [[ -n "${repair_notes}" ]]; then return; fi # writing them is a change
     require_healthy_databases
     exit_already_done
   fi
@@ -158,7 +167,7 @@ apply() {
   step '8.4 Report the fault tolerance' report_cluster
   # When: a replica has been promoted while another node was away
   step '8.3 Compare each promoted node with the others, and let them subscribe again' finish_promotions
-  step '8.3 Verify every database' verify_databases
+  step '8.3 Verify every database, and repair the rows that a node has missed' verify_databases
   if [[ -e plan-recovery/new-swarm ]]; then
     step '8.3 Mark the new Swarm as complete' run rm -- plan-recovery/new-swarm
   fi
@@ -181,7 +190,8 @@ require_hosts_back() {
   local host
   for host in "${HOSTS[@]}"; do
     if ! is_registered "${host}"; then
-      info "${host} has been removed, and must never start with its old data. To add it again, run bash recover.sh there"
+      info "${host} has been removed, and must never start with its old data"
+      advise "To add ${host} again, run bash recover.sh there"
     elif is_one_of "${host}" "${SERVERS[@]}" && ! is_one_of "${host}" "${VOTERS[@]}"; then
       die 78 "${host} has not rejoined" \
         "on ${host}, run bash recover.sh. Only if its disk is lost for good, run here: bash recover.sh --gone ${host}"
@@ -389,9 +399,29 @@ debug() {
   log "${text}"
 }
 
+# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
 warn() {
   local text="$1"
-  info "WARNING: ${text}"
+  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
+    debug "WARNING: ${text}"
+  else
+    info "WARNING: ${text}"
+    add_to_summary "WARNING: ${text}"
+  fi
+}
+
+# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+is_guided() { [[ -n "${GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Shows what recover.sh would say in its summary, unless it is there to say it.
+advise() {
+  local text="$1"
+  if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
@@ -764,10 +794,11 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+# Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
 learn_new_addresses() {
+  local host_entries="$1"
   local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${host_entries}")
   while read -r host state addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
@@ -918,7 +949,7 @@ load_host_entries() {
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-  learn_new_addresses
+  learn_new_addresses "${HOST_ENTRIES}"
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
@@ -1002,9 +1033,11 @@ get_client_url() {
 }
 
 report_fault_tolerance() {
-  local count
+  local count state
   count=$(get_voters | wc -l)
-  info "${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  state="${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  advise "${state}"
+  add_to_summary "Cluster: ${state}"
   if ((count == 2)); then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
@@ -1466,7 +1499,7 @@ set_marker() {
 }
 
 exit_already_done() {
-  info "Already done. Next: ${NEXT}"
+  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
@@ -1533,7 +1566,7 @@ select_restarts() {
   if [[ "${policy}" == 'all-at-once' ]]; then
     candidates=("${CLIENTS[@]}" "${candidates[@]}")
   elif ((${#VOTERS[@]} < 3)); then
-    info 'No server is restarted, because quorum needs every one. Run this script again once there are three voting members'
+    advise 'No server is restarted, because quorum needs every one. Run this script again once there are three voting members'
     return
   fi
   for host in "${candidates[@]}"; do
@@ -1752,6 +1785,7 @@ list_stopped_instances() {
 # Prints what earlier scripts recorded about a database, or an empty record:
 #   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor.
 #                   One that is_postponed is back, and gets the rest of what it had when the new nodes are opened
+#   size            the bytes of the largest surviving instance at the removal
 #   copied          the nodes that these scripts have added, and not yet completed and verified
 #   closed          the nodes that reject clients, until the update that opens them has succeeded
 #   voters          the etcd members at the last update, which are the only ones in patroni.yaml
@@ -1970,7 +2004,7 @@ describe_stopping_instances() {
 can_query_database() { true; }
 
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# network, so psql runs there with an instance's certificate, as Spock does.
+# network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection containers
@@ -1985,7 +2019,7 @@ query_instance() {
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
   if [[ -n "${containers}" ]]; then
-    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+    with_timeout "${query_seconds:-30}" 'docker' exec "${containers%%$'\n'*}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
@@ -2009,7 +2043,8 @@ run_beside_instance() (
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+  poll_until "$((DEADLINE_SWARM + ${query_seconds:-0}))" "the query on ${instance}" 'Complete|Failed|Rejected' \
+    probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
@@ -2323,7 +2358,7 @@ sql_node_profile() {
         SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
         FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
         WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
-          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake')),
+          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
       memberships AS (
         SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
@@ -2383,7 +2418,7 @@ SQL
 #   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
 #   committed_at   the last commit according to spock.progress, which can miss the final second
 #   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
-#   received_until the same, or else a time by which it has received everything
+#   received_until, received_at_least   the same, or else an upper and a lower bound for it
 sql_progress() {
   cat <<'SQL'
     WITH applied AS (
@@ -2396,6 +2431,8 @@ sql_progress() {
       'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
       'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
       'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
+      'received_at_least', coalesce(extract(epoch FROM coalesce(a.at,
+        greatest(p.remote_commit_ts, pg_xact_commit_timestamp(s.xmin)))), 0)::text,
       'received_until', coalesce(extract(epoch FROM coalesce(a.at,
         greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
     FROM spock.subscription s
@@ -2453,12 +2490,530 @@ sql_sync_event() {
 SQL
 }
 
-# ==== 11. Promotion ===================================================================================================
+# ==== 11. Rows ========================================================================================================
+# Compares the rows of a database's nodes while applications write, and copies what a node has missed. Spock keeps the origin
+# and commit time of every row, so a difference is repaired only if a known loss explains it. Any other is reported.
+#
+# State in plan-recovery/, on disk or in etcd: losses, repairs
+
+# == rows.sh
+# Runs the comparison. It is one session on a primary, which reads from all nodes, so no row passes through this script.
+#
+# A loss says which commits a node has missed. Its times are those of the origin's clock, in seconds:
+#   {node, origin, after, before}    those of the origin between two times
+#   {node, origin, after, reached}   those after a time, up to the furthest that any node has reached
+#   {node}                           any, because it is a new copy
+
+# Prints the result of sql_report_differences for these nodes (a JSON array), or null if they could not be compared.
+compare_rows() {
+  local database="$1" nodes="$2" losses="$3"
+  run_comparison "${database}" "${nodes}" "${losses}" ''
+}
+
+# Like compare_rows, but first repairs what the losses explain. Those that a promotion has recorded are then forgotten.
+repair_rows() {
+  local database="$1" nodes="$2" losses="$3"
+  local sql result repaired skipped
+  sql=$(sql_repair_differences)
+  # Irreversible: psql INSERT ... UPDATE ... DELETE ... (the changes that a node has missed; keeps the rows that they replace)
+  result=$(run_comparison "${database}" "${nodes}" "${losses}" "${sql}")
+  echo "${result}"
+  repaired=$(describe_comparison repaired <<<"${result}")
+  if [[ -n "${repaired}" ]]; then info "Repaired the rows of database ${database} on ${repaired}"; fi
+  skipped=$(describe_comparison skipped <<<"${result}")
+  # Rarely: the nodes do not replicate a table alike
+  if [[ -n "${skipped}" ]]; then add_repair_note "${database}" "${skipped}"; fi
+  if jq -e '.pending == [] and (.is_partial | not)' <<<"${result}" >/dev/null; then forget_losses "${database}"; fi
+}
+
+run_comparison() {
+  local database="$1" nodes="$2" losses="$3" repair_sql="$4"
+  local database_file="${SCRATCH}/compared-${database}.json" response_file="${SCRATCH}/rows-${database}"
+  local name instance sql
+  if ! get_database "${database}" >"${database_file}" \
+    || ! instance=$(get_profiles "${database}" "${database_file}" | jq -er 'first(.[]).instance') \
+    || ! losses=$(get_losses "${database}" | jq -c --argjson more "${losses}" '. + $more'); then
+    echo null
+    return
+  fi
+  name=$(jq -r .spec.database_name "${database_file}")
+  # Change: psql CREATE TEMP TABLE ... (compares the rows of all nodes, even in a dry run)
+  sql=$(
+    sql_connect_nodes nodes="${nodes}" patience="${DEADLINE_FRESH}"
+    sql_describe_tables
+    sql_describe_losses losses="${losses}"
+    sql_find_differences
+    echo "${repair_sql}"
+    sql_report_differences
+  )
+  if query_seconds=86400 query_instance "${database}" "${instance}" "${name}" "${sql}" \
+    2>&1 >"${response_file}" </dev/null | report_comparison_progress "${database}"; then
+    tail -n 1 -- "${response_file}"
+  else
+    echo null
+  fi
+}
+
+# Only the first line of an error is kept, because its details may quote a row.
+report_comparison_progress() {
+  local database="$1"
+  local level text
+  while read -r level text; do
+    case "${level}" in
+      INFO:) info "Comparing the rows of database ${database}: ${text}" ;;
+      ERROR: | FATAL: | psql:) warn "could not compare the rows of database ${database}: ${text}" ;;
+      *) ;;
+    esac
+  done
+}
+
+# Reads a result, and prints one of the sentences of jq_describe_comparison, or nothing.
+describe_comparison() {
+  local part="$1"
+  jq_describe_comparison | jq -r --arg part "${part}" '.[$part] // empty'
+}
+
+# The evidence for a loss does not last, so it waits in etcd until all nodes can be compared.
+record_loss() {
+  local database="$1" loss="$2"
+  local name
+  name=$(jq -r '"\(.node)-\(.origin)-\(.after)"' <<<"${loss}")
+  # Change: etcdctl put plan-recovery/losses/<database>/<loss>
+  run etcdctl_timed put "plan-recovery/losses/${database}/${name}" <<<"${loss}"
+}
+
+get_losses() {
+  local database="$1"
+  get_keys_below "plan-recovery/losses/${database}/" | jq -c '[.[]]'
+}
+
+forget_losses() {
+  local database="$1"
+  local losses
+  losses=$(get_losses "${database}")
+  if [[ "${losses}" == '[]' ]]; then return 0; fi
+  # When: a replica has been promoted
+  # Change: etcdctl del --prefix plan-recovery/losses/<database>/
+  run etcdctl_timed del --prefix "plan-recovery/losses/${database}/"
+}
+
+# For what no comparison can show. Verification repeats the note until the operator deletes its file.
+add_repair_note() {
+  local database="$1" note="$2"
+  run mkdir -p -- plan-recovery/repairs
+  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
+}
+
+# == connect-nodes.sql
+
+# Connects this session to the primary of each of these nodes, as Spock does, and defines `ask` and `catch_up`. It calls
+# the library of dblink without creating the extension, so everything ends with the session.
+# Writes: temporary tables, and a sync event on each node
+sql_connect_nodes() {
+  fill_sql "$@" <<'SQL'
+    SET TRANSACTION READ WRITE;
+    SET spock.enable_ddl_replication = off;
+    SET client_min_messages = error;
+    SET search_path = pg_catalog;
+    SET statement_timeout = '1 d';
+    SET jit = off;
+    SET plan.patience = :'patience';
+    CREATE FUNCTION pg_temp.connect(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_connect';
+    CREATE FUNCTION pg_temp.send(text, text) RETURNS int STRICT LANGUAGE c AS 'dblink', 'dblink_send_query';
+    CREATE FUNCTION pg_temp.receive(text) RETURNS SETOF record STRICT LANGUAGE c AS 'dblink', 'dblink_get_result';
+    CREATE FUNCTION pg_temp.execute(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_exec';
+
+    CREATE TEMP TABLE nodes AS
+    SELECT name, node_id AS id,
+      (SELECT if_dsn FROM spock.node_interface WHERE if_nodeid = node_id ORDER BY if_name <> node_name LIMIT 1) AS dsn
+    FROM jsonb_array_elements_text(:'nodes') AS names (name) LEFT JOIN spock.node ON node_name = name;
+
+    DO $$ DECLARE node record;
+    BEGIN
+      FOR node IN TABLE nodes LOOP
+        IF node.dsn IS NULL THEN RAISE 'Spock has no connection to node %', node.name; END IF;
+        PERFORM pg_temp.connect(node.name, node.dsn || ' tcp_user_timeout=10000 keepalives_idle=10 keepalives_interval=3');
+        -- Every node has to write a value as the same text.
+        PERFORM pg_temp.execute(node.name, $sql$
+          SET search_path = pg_catalog; SET standard_conforming_strings = on; SET bytea_output = hex;
+          SET TimeZone = UTC; SET DateStyle = ISO; SET IntervalStyle = postgres;
+          SET extra_float_digits = 3; SET lc_monetary = 'C'; SET jit = off;
+          SET statement_timeout = '1 d'; SET idle_session_timeout = 0; SET lock_timeout = '1 min' $sql$);
+      END LOOP;
+    END $$;
+
+    -- Runs a query on all nodes at once. Its rows are JSON.
+    CREATE FUNCTION pg_temp.ask(query text) RETURNS TABLE (node text, answer jsonb) LANGUAGE plpgsql AS $$
+    BEGIN
+      PERFORM pg_temp.send(name, format('SELECT to_jsonb(answer) FROM (%s) AS answer', query)) FROM nodes;
+      RETURN QUERY SELECT name, line FROM nodes, pg_temp.receive(name) AS (line jsonb);
+      PERFORM FROM nodes, pg_temp.receive(name) AS (line jsonb); -- the end of the results
+    END $$;
+
+    -- Returns once every node has applied all that the others have committed so far.
+    CREATE FUNCTION pg_temp.catch_up() RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE events jsonb; behind text; deadline timestamptz;
+    BEGIN
+      deadline := clock_timestamp() + current_setting('plan.patience')::int * interval '1 s';
+      SELECT jsonb_object_agg(node, answer->'lsn') INTO events FROM pg_temp.ask('SELECT spock.sync_event() AS lsn');
+      LOOP
+        SELECT format('%s does not catch up with %s', node, answer->>'provider') INTO behind FROM pg_temp.ask($sql$
+          SELECT node_name AS provider, coalesce(remote_lsn, '0/0') AS lsn
+          FROM spock.subscription JOIN spock.node ON node_id = sub_origin
+          LEFT JOIN pg_replication_origin_status ON external_id = sub_slot_name $sql$)
+        WHERE (answer->>'lsn')::pg_lsn < (events->>(answer->>'provider'))::pg_lsn;
+        EXIT WHEN behind IS NULL;
+        IF clock_timestamp() > deadline THEN RAISE '%', behind; END IF;
+        PERFORM pg_sleep(0.05);
+      END LOOP;
+    END $$;
+SQL
+}
+
+# == describe-comparison.jq
+
+# Reads the result of report-differences.sql or null, and prints it in sentences: {repaired, differing, skipped}, each maybe null.
+jq_describe_comparison() {
+  jq '
+    def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
+    def rows: "\(.) \(if . == 1 then "row" else "rows" end)";
+    def count_changes: sort_by(.action as $action | ["insert", "update", "delete"] | index($action))
+      | map("\(.rows) \(.action)\(if .rows == 1 then "" else "s" end)") | join(", ");
+
+    if . == null then {differing: "the rows of the nodes could not be compared"} else {
+      repaired: ([.repaired | group_by(.node)[] | "\(.[0].node) (\(count_changes))"]
+        | if . == [] then null else join(" and ") end),
+      differing: (if .differing == {} then null else
+        "the nodes differ in \(if .is_partial then "more than " else "" end)\([.differing[]] | add | rows) of "
+        + (.differing | keys | list) + (if .errors == [] then "" else " (\(.errors | list))" end) end),
+      skipped: (if .skipped == [] then null else
+        "rows may be missing from \(.skipped | list), which could not be compared" end)
+    } end' "$@"
+}
+
+# == describe-losses.sql
+
+# Takes the losses that rows.sh describes, and defines what they explain. The transactions that Spock has discarded,
+# for example because they updated a missing row, count as lost too.
+# Writes: temporary tables
+sql_describe_losses() {
+  fill_sql "$@" <<'SQL'
+    CREATE TEMP TABLE losses AS
+    SELECT node, origin IS NULL AS is_copy, node_id AS origin_id, to_timestamp(after) AS after,
+      to_timestamp(coalesce(before, max(reached) OVER (PARTITION BY origin))) AS before
+    FROM jsonb_to_recordset(:'losses') AS (node text, origin text, after float8, before float8, reached float8)
+    LEFT JOIN spock.node ON node_name = origin;
+    DELETE FROM losses WHERE after >= before;
+
+    CREATE TEMP TABLE discarded (node text, origin_id oid, at timestamptz, deleted_from text);
+    CREATE INDEX ON discarded (node, at);
+    CREATE FUNCTION pg_temp.load_discarded() RETURNS void LANGUAGE sql AS $$
+      TRUNCATE discarded;
+      INSERT INTO discarded SELECT node, line.* FROM pg_temp.ask($sql$
+        SELECT DISTINCT remote_origin, remote_commit_ts, CASE operation WHEN 'DELETE'
+          THEN to_regclass(quote_ident(table_schema) || '.' || quote_ident(table_name))::text END AS deleted_from
+        FROM spock.exception_log $sql$),
+        jsonb_to_record(answer) AS line (remote_origin oid, remote_commit_ts timestamptz, deleted_from text) $$;
+
+    CREATE FUNCTION pg_temp.is_copy(node text) RETURNS boolean LANGUAGE sql AS $$
+      SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND is_copy) $$;
+
+    CREATE FUNCTION pg_temp.has_missed(node text, origin_id oid, at timestamptz) RETURNS boolean LANGUAGE sql AS $$
+      SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND (is_copy OR origin_id = $2 AND $3 > after AND $3 <= before))
+        OR EXISTS (SELECT FROM discarded WHERE node = $1 AND origin_id = $2 AND at = $3) $$;
+
+    -- Whether a node has missed a transaction that may have deleted a row of this age. A copy's own rows came later.
+    CREATE FUNCTION pg_temp.may_have_missed_delete(node text, name text, at timestamptz, is_own boolean) RETURNS boolean
+    LANGUAGE sql AS $$
+      SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND CASE WHEN is_copy THEN NOT $4 ELSE before > $3 END)
+        OR EXISTS (SELECT FROM discarded WHERE node = $1 AND deleted_from = $2 AND at > $3) $$;
+SQL
+}
+
+# == describe-tables.sql
+
+# Lists the tables that every node replicates to all the others in the same way, and as `skipped` those that only some do.
+#   keys, others   its columns. In a table without a key, all columns are keys. Without updates, the others may differ
+#   filter         what the row filters of all nodes let through
+#   has_deletes    a row that one node lacks must not exist on any other
+# Writes: temporary tables
+sql_describe_tables() {
+  cat <<'SQL'
+    CREATE TEMP TABLE descriptions AS SELECT answer->>'name' AS name, answer FROM pg_temp.ask($sql$
+      WITH members AS (
+          SELECT * FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
+          WHERE set_name::text IN (SELECT unnest(sub_replication_sets) FROM spock.subscription)),
+        tables AS (
+          SELECT set_reloid AS id, bool_or(replicate_update) AS has_updates, bool_or(replicate_delete) AS has_deletes,
+            CASE WHEN every(set_row_filter IS NOT NULL)
+              THEN string_agg(pg_get_expr(set_row_filter, set_reloid), ' OR ') END AS filter
+          FROM members GROUP BY 1 HAVING bool_or(replicate_insert))
+      SELECT id::text AS name, filter, greatest(reltuples, relpages * 20) AS size,
+        jsonb_build_object('has_updates', has_updates, 'has_deletes', has_deletes, 'has_key', indkey IS NOT NULL,
+          'keys', keys, 'others', coalesce(others, '{}')) AS shape
+      FROM tables JOIN pg_class ON oid = id AND relkind = 'r'
+      LEFT JOIN pg_index ON indrelid = id AND CASE relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END,
+      LATERAL (
+        SELECT array_agg(quote_ident(attname) ORDER BY attname) FILTER (WHERE is_key) AS keys,
+          array_agg(quote_ident(attname) ORDER BY attname) FILTER (WHERE NOT is_key) AS others
+        FROM pg_attribute, coalesce(attnum = ANY (indkey[:indnkeyatts - 1]), true) AS is_key
+        WHERE attrelid = id AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
+          AND EXISTS (SELECT FROM members WHERE set_reloid = id AND coalesce(attname = ANY (set_att_list), true))
+      ) AS columns
+      WHERE relnamespace::regnamespace::text NOT IN ('spock', 'plan_recovery') AND keys IS NOT NULL $sql$);
+
+    -- A filter sees only the key of a deleted row, so it may hold the delete back.
+    CREATE TEMP TABLE tables AS
+    SELECT name, keys, others, has_key, has_updates, coalesce(filter, 'true') AS filter,
+      has_deletes AND has_key AND filter IS NULL AS has_deletes, size
+    FROM (
+      SELECT name, answer->'shape' AS shape, max((answer->'size')::numeric) AS size,
+        string_agg(DISTINCT '(' || (answer->>'filter') || ')', ' AND ') AS filter
+      FROM descriptions GROUP BY 1, 2 HAVING count(*) = (SELECT count(*) FROM nodes)) AS alike,
+      jsonb_to_record(shape) AS (keys text[], others text[], has_key boolean, has_updates boolean, has_deletes boolean);
+    CREATE TEMP TABLE skipped AS SELECT name FROM descriptions EXCEPT SELECT name FROM tables;
+SQL
+}
+
+# == find-differences.sql
+
+# Defines `compare`, which fills `differences` with the rows that replication will not make equal.
+#
+# The nodes first compare checksums of buckets of about 100 rows. The rows of the buckets that differ are then read three
+# times, and the nodes catch up in between. A change that was merely on its way has arrived by then. So a row counts only
+# if it differs each time, and one node's version of it has not moved.
+# Writes: temporary tables
+sql_find_differences() {
+  cat <<'SQL'
+    CREATE TEMP TABLE readings (round int, node text, key text, copy bigint, hash text, others text, is_shared boolean,
+      origin_id oid, is_own boolean, is_replayed boolean, at timestamptz, address text);
+    CREATE INDEX ON readings USING hash (key);
+    CREATE TEMP TABLE differences (name text, key text, node text, action text, others text, at timestamptz,
+      address text);
+    CREATE TEMP TABLE repairs (node text, action text, rows bigint, error text);
+    CREATE TEMP TABLE inserted (name text, key text, node text);
+    CREATE INDEX ON inserted USING hash (key);
+
+    -- The SQL for the values of these columns as a list of literals.
+    CREATE FUNCTION pg_temp.list_values(columns text[]) RETURNS text LANGUAGE sql AS $$
+      SELECT format('array_to_string(ARRAY[%s]::text[], %L)', string_agg(format('quote_nullable(%s)', name), ', '), ', ')
+      FROM unnest(columns) AS name $$;
+
+    -- The query for a table's rows. Rows without a key are counted, which needs an end.
+    CREATE FUNCTION pg_temp.select_rows(t tables) RETURNS text LANGUAGE sql AS $$
+      SELECT format($sql$
+        SELECT *, abs(hashtext(key) %% %s) AS bucket, CASE WHEN %L THEN hashtextextended(others, 0) ELSE 0 END AS hash
+        FROM (SELECT %s AS key, %s AS others, coalesce(%s, false) AS is_shared, xmin AS xid, ctid AS tid
+          FROM ONLY %s WHERE %L OR coalesce(pg_xact_commit_timestamp(xmin) <= %L, true)) AS rows $sql$,
+        (t.size / 100 + 1)::int, t.has_updates, pg_temp.list_values(t.keys), pg_temp.list_values(t.others), t.filter,
+        t.name, t.has_key, current_setting('plan.cutoff')) $$;
+
+    -- Reads the rows that meet a condition, and returns the keys on which the nodes differ. Identical rows are numbered.
+    -- Those that a node has applied twice, or that another has missed, come last.
+    CREATE FUNCTION pg_temp.read_rows(t tables, number int, condition text) RETURNS text[] LANGUAGE sql AS $$
+      WITH rows AS (
+        SELECT node, line.*, CASE roident WHEN 0 THEN id ELSE roident END AS origin_id,
+          xid <> min(xid) OVER (PARTITION BY node, key, at) AS is_replayed
+        FROM pg_temp.ask(format($sql$
+          SELECT key, hash, CASE WHEN %L THEN others END AS others, is_shared, xid, tid, roident,
+            coalesce(timestamp, '2000-01-02') AS at
+          FROM (%s) AS rows, pg_xact_commit_timestamp_origin(xid) WHERE %s $sql$,
+          number = 3, pg_temp.select_rows(t), condition)) JOIN nodes ON name = node,
+        jsonb_to_record(answer) AS line (key text, hash text, others text, is_shared boolean, xid bigint, tid text,
+          roident oid, at timestamptz))
+      INSERT INTO readings
+      SELECT number, node, key, row_number() OVER copies, hash, others, is_shared, origin_id, roident = 0, is_replayed,
+        at, format('ctid = %L AND xmin = %L', tid, xid)
+      FROM rows WINDOW copies AS (PARTITION BY node, key ORDER BY is_replayed, NOT t.has_key AND EXISTS (
+        SELECT FROM nodes WHERE NOT pg_temp.is_copy(name) AND pg_temp.has_missed(name, origin_id, at)), at, tid);
+
+      SELECT array_agg(DISTINCT key) FROM (
+        SELECT key FROM readings WHERE round = number GROUP BY key, copy
+        HAVING every(is_shared) AND (count(*) < (SELECT count(*) FROM nodes) OR min(hash) <> max(hash))) AS keys $$;
+
+    -- Decides what each node has to do about these keys. A row has been deleted if a node lacks it without having
+    -- missed it. Otherwise its latest version counts, except that a copy has stamped its rows with the time of copying.
+    CREATE FUNCTION pg_temp.judge_rows(t tables, keys text[]) RETURNS void LANGUAGE sql AS $$
+      WITH latest AS (
+          SELECT DISTINCT ON (key, copy) * FROM readings WHERE round = 3 AND key IN (SELECT unnest(keys))
+          ORDER BY key, copy, pg_temp.is_copy(node), at DESC),
+        states AS (
+          SELECT name AS node, latest.key, latest.copy, latest.others, latest.at, own, own.hash IS NULL AS is_absent,
+            own.hash = latest.hash AS is_current,
+            ARRAY(SELECT r.address FROM readings r WHERE (r.node, r.key, r.copy) = (name, latest.key, latest.copy))
+              IN ('{}', ARRAY[own.address, own.address, own.address]) AS is_unmoved,
+            -- A delete may have overtaken the repair that has inserted the row.
+            EXISTS (SELECT FROM inserted i WHERE (i.name, i.key, i.node) = (t.name, latest.key, nodes.name))
+              AS is_inserted,
+            EXISTS (SELECT FROM readings r WHERE (r.node, r.key, r.copy) = (name, latest.key, 1)) AS has_first_copy,
+            EXISTS (SELECT FROM readings r WHERE (r.key, r.copy) = (latest.key, latest.copy)
+              AND (own.hash IS NULL OR r.at > own.at OR pg_temp.is_copy(name))
+              AND pg_temp.has_missed(name, r.origin_id, r.at)) AS has_missed
+          FROM latest CROSS JOIN nodes
+          LEFT JOIN readings own ON (own.round, own.node, own.key, own.copy) = (3, name, latest.key, latest.copy)),
+        verdicts AS (
+          SELECT *, bool_or(is_absent AND is_unmoved AND NOT has_missed) OVER row AS is_deleted,
+            every(is_absent OR is_inserted OR pg_temp.may_have_missed_delete(node, t.name, (own).at, (own).is_own))
+              OVER row AS is_delete_explained,
+            every(has_first_copy) OVER row AS is_surplus
+          FROM states WINDOW row AS (PARTITION BY key, copy))
+      INSERT INTO differences SELECT t.name, key, node, action, others, at, (own).address
+      FROM verdicts, LATERAL (SELECT CASE
+        WHEN is_deleted AND is_absent THEN NULL
+        WHEN is_deleted AND t.has_deletes THEN CASE WHEN is_delete_explained THEN 'delete' ELSE 'unexplained' END
+        -- Spock applies transactions twice if both ends have crashed, and so does a node that is copied under load.
+        WHEN is_deleted THEN CASE WHEN is_surplus AND ((own).is_replayed OR pg_temp.is_copy(node)) THEN 'delete' END
+        WHEN is_current OR NOT is_unmoved THEN NULL
+        WHEN has_missed THEN CASE WHEN is_absent THEN 'insert' ELSE 'update' END
+        WHEN t.has_deletes THEN 'unexplained' END AS action) AS decision
+      WHERE action IS NOT NULL $$;
+
+    -- It takes 20,000 buckets at a time, which limits the temporary files.
+    CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE buckets int[]; keys text[];
+    BEGIN
+      SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
+        SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format(
+          'SELECT bucket, sum(hashtextextended(key, hash)) FROM (%s) AS rows WHERE is_shared GROUP BY 1',
+          pg_temp.select_rows(t)))
+        GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
+      IF buckets IS NULL THEN RETURN; END IF;
+      IF cardinality(buckets) > 20000 AND t.has_deletes THEN
+        INSERT INTO differences (name, action) VALUES (t.name, 'more');
+      ELSIF cardinality(buckets) > 20000 THEN
+        INSERT INTO skipped VALUES (t.name); -- each node may have purged it at another time
+      END IF;
+
+      TRUNCATE readings;
+      keys := pg_temp.read_rows(t, 1, format('bucket = ANY (%L::int[])', buckets[:20000]));
+      FOR number IN 2..3 LOOP
+        IF keys IS NULL THEN RETURN; END IF;
+        PERFORM pg_temp.catch_up();
+        PERFORM pg_temp.load_discarded();
+        keys := pg_temp.read_rows(t, number, format('key = ANY (%L::text[])', keys));
+      END LOOP;
+      ANALYZE readings;
+      PERFORM pg_temp.judge_rows(t, keys);
+    END $$;
+
+    CREATE FUNCTION pg_temp.compare() RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE t tables; reported timestamptz := clock_timestamp();
+    BEGIN
+      TRUNCATE differences;
+      PERFORM set_config('plan.cutoff', to_jsonb(clock_timestamp()) #>> '{}', false);
+      PERFORM pg_temp.catch_up();
+      FOR t IN SELECT * FROM tables ORDER BY name LOOP
+        IF clock_timestamp() > reported + interval '20 s' THEN
+          RAISE INFO '%', t.name;
+          reported := clock_timestamp();
+        END IF;
+        PERFORM pg_temp.compare_table(t);
+      END LOOP;
+    END $$;
+
+    SELECT pg_temp.compare();
+SQL
+}
+
+# == repair-differences.sql
+
+# Repairs the explained differences and compares again, because Spock may have discarded more in the meantime.
+#
+# A row gets its original commit time, so that a later change still wins against it. It also gets an origin, so that Spock
+# does not replicate it. Triggers stay off, as they do for Spock. A row that has changed since it was read is left alone.
+# Writes: INSERT, UPDATE and DELETE on the nodes that have missed them, and the old rows to plan_recovery.replaced_rows
+sql_repair_differences() {
+  cat <<'SQL'
+    CREATE FUNCTION pg_temp.write_statement(d differences, t tables) RETURNS text LANGUAGE sql AS $$
+      SELECT CASE WHEN d.action <> 'insert' THEN format(
+          'INSERT INTO plan_recovery.replaced_rows SELECT now(), %L, to_jsonb(t.*) FROM ONLY %1$s AS t WHERE %s; ',
+          t.name, d.address) ELSE '' END
+        || CASE d.action
+          WHEN 'insert' THEN format('INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE VALUES (%s)',
+            t.name, array_to_string(t.keys || t.others, ', '), concat_ws(', ', d.key, nullif(d.others, '')))
+          WHEN 'update' THEN format('UPDATE ONLY %s SET (%s) = ROW(%s) WHERE %s',
+            t.name, array_to_string(t.others, ', '), d.others, d.address)
+          ELSE format('DELETE FROM ONLY %s WHERE %s', t.name, d.address) END $$;
+
+    -- The rows of one commit go into one transaction again. Deletes come first, because they may free a unique value.
+    CREATE FUNCTION pg_temp.repair_node(target text) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE batch record;
+    BEGIN
+      PERFORM pg_temp.execute(target, $sql$
+        SET spock.enable_ddl_replication = off; SET session_replication_role = replica;
+        DO $do$ BEGIN
+          IF pg_replication_origin_oid('plan_recovery') IS NULL THEN
+            PERFORM pg_replication_origin_create('plan_recovery');
+          END IF;
+          PERFORM pg_replication_origin_session_setup('plan_recovery');
+        END $do$ $sql$);
+      IF EXISTS (SELECT FROM differences WHERE node = target AND action IN ('update', 'delete')) THEN
+        PERFORM pg_temp.execute(target, 'CREATE SCHEMA IF NOT EXISTS plan_recovery;
+          CREATE TABLE IF NOT EXISTS plan_recovery.replaced_rows (at timestamptz, table_name text, old_row jsonb)');
+      END IF;
+      FOR batch IN
+        SELECT CASE WHEN action <> 'delete' THEN at END AS at, array_agg(action) AS actions,
+          string_agg(pg_temp.write_statement(d, t), '; ' ORDER BY action DESC) AS statements
+        FROM differences d JOIN tables t USING (name) WHERE node = target AND action IN ('insert', 'update', 'delete')
+        GROUP BY 1 ORDER BY 1 NULLS FIRST
+      LOOP
+        BEGIN
+          PERFORM pg_temp.execute(target, format('SELECT pg_replication_origin_xact_setup(%L, %L); %s',
+            '0/0', coalesce(batch.at, clock_timestamp()), batch.statements));
+          INSERT INTO repairs SELECT target, action, count(*) FROM unnest(batch.actions) AS action GROUP BY 2;
+        EXCEPTION WHEN OTHERS THEN
+          INSERT INTO repairs (node, error) VALUES (target, SQLERRM);
+        END;
+      END LOOP;
+      PERFORM pg_temp.execute(target, $sql$ DO $do$ BEGIN
+        PERFORM pg_replication_origin_session_reset();
+        PERFORM pg_replication_origin_drop('plan_recovery');
+      END $do$ $sql$);
+    END $$;
+
+    DO $$ DECLARE repaired bigint;
+    BEGIN
+      FOR round IN 1..10 LOOP
+        DELETE FROM repairs WHERE error IS NOT NULL;
+        repaired := count(*) FROM repairs;
+        PERFORM pg_temp.repair_node(name) FROM nodes
+        WHERE name IN (SELECT node FROM differences WHERE action IN ('insert', 'update', 'delete'));
+        INSERT INTO inserted SELECT name, key, node FROM differences WHERE action = 'insert';
+        EXIT WHEN repaired = count(action) FROM repairs;
+        PERFORM pg_temp.compare();
+      END LOOP;
+    END $$;
+SQL
+}
+
+# == report-differences.sql
+
+# Returns the result of a comparison:
+#   repaired, pending   [{node, action, rows}] that have been repaired, and that can be
+#   differing           {TABLE: ROWS} that still differ. If `is_partial`, there are more
+#   errors              why a repair has failed
+#   skipped             the tables that could not be compared, if a node may have missed changes to them
+sql_report_differences() {
+  cat <<'SQL'
+    SELECT jsonb_build_object(
+      'repaired', ARRAY(SELECT jsonb_build_object('node', node, 'action', action, 'rows', sum(rows))
+        FROM repairs WHERE error IS NULL GROUP BY node, action),
+      'pending', ARRAY(SELECT jsonb_build_object('node', node, 'action', action, 'rows', count(*))
+        FROM differences WHERE action IN ('insert', 'update', 'delete') GROUP BY node, action),
+      'differing', (SELECT coalesce(jsonb_object_agg(name, rows), '{}')
+        FROM (SELECT name, count(DISTINCT key) FILTER (WHERE action <> 'more') AS rows FROM differences GROUP BY 1) AS t),
+      'is_partial', EXISTS (SELECT FROM differences WHERE action = 'more'),
+      'errors', ARRAY(SELECT DISTINCT format('%s on %s', error, node) FROM repairs WHERE error IS NOT NULL),
+      'skipped', ARRAY(SELECT DISTINCT name FROM skipped WHERE EXISTS (SELECT FROM losses WHERE NOT is_copy) ORDER BY 1))
+SQL
+}
+
+# ==== 12. Promotion ===================================================================================================
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
 # Sets: RESUMED
-# State in plan-recovery/, on disk or in etcd: holds, promotions, quarantine, repairs
+# State in plan-recovery/, on disk or in etcd: holds, promotions, quarantine
 
 # == promotion-hold.sh
 # Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
@@ -2492,14 +3047,6 @@ get_quarantined_instances() {
     | select($record and $record.created_at == .created_at) | . + $record'
 }
 
-# The note waits in etcd until verification on the recovery host lists it.
-note_missing_rows() {
-  local database="$1" subject="$2" note="$3"
-  # Change: etcdctl put plan-recovery/repairs/<instance> ...
-  run etcdctl_timed put "plan-recovery/repairs/${database}/${subject}" "${note}"
-  warn "${note}"
-}
-
 # == slots.sh
 # Keeps a promotion from costing the other Spock nodes rows that are written after it.
 #
@@ -2508,7 +3055,8 @@ note_missing_rows() {
 # keeps subscribers out. Each gets its slot back once it has been checked, however much later its host returns.
 #
 # plan-recovery/promotions/NODE records what is left to do:
-#   read_only     the instances that accept no writes until they have all their slots
+#   read_only     the instances that accept no writes until they have all their slots, and have skipped keys
+#   may_lag       another instance, which is left out, may have had more commits
 #   is_promoted   the promotion has been seen
 #   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots
 
@@ -2535,7 +3083,7 @@ set_read_only() {
   local database="$1" instance="$2" value="$3"
   local sql
   if [[ "${value}" == 'on' ]]; then sql=$(sql_refuse_writes); else sql=$(sql_accept_writes); fi
-  # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary has its slots)
+  # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary is prepared)
   run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null || return
   sql=$(sql_reload_settings)
   run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null
@@ -2544,22 +3092,29 @@ set_read_only() {
 # A slot can only be created on a primary, and misses whatever was written before. Leaves the node read-only if that fails.
 open_promoted_node() {
   local scope="$1"
-  local database="${scope%%:*}" record name missing sql instances instance
+  local database="${scope%%:*}" record primary name missing sql instances instance
   record=$(get_promotion "${scope}")
   if jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
   if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_primary "${scope}"; then
     warn "${scope} has no primary yet. Check its Patroni log, then run bash recover.sh again"
     return 0
   fi
+  primary="${LAST_STATE#primary }"
   name=$(get_database "${database}" | jq -r .spec.database_name) || die_unreadable "${database}"
   missing=$(jq -c '.peers | map_values(select(.has_slot | not)) | keys' <<<"${record}")
   sql=$(sql_create_parked_slots peers="${missing}")
   # Rarely: the replica has no copy of a slot yet
   # Change: psql SELECT pg_create_logical_replication_slot(...)
-  run query_instance "${database}" "${LAST_STATE#primary }" "${name}" "${sql}" </dev/null
+  run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null
+  if jq -e .may_lag <<<"${record}" >/dev/null; then
+    sql=$(sql_skip_keys)
+    # When: an instance is left out
+    # Irreversible: psql SELECT setval(...) (skips up to 10,000 keys that the old primary may have used)
+    run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null
+  fi
   instances=$(jq -r '.read_only[]' <<<"${record}")
   for instance in ${instances}; do
-    # Rarely: the replica has no copy of a slot yet
+    # When: an instance is left out, or the replica has no copy of a slot yet
     set_read_only "${database}" "${instance}" off || die 75 "could not make ${instance} writable again" \
       'start it, then run this script again'
   done
@@ -2577,7 +3132,7 @@ probe_primary() {
 }
 
 # == subscribers.sh
-# Compares a promoted node with each of its peers, notes the rows that either lacks, and gives the peer its slot back.
+# Compares a promoted node with each of its peers, records the commits that either lacks, and gives the peer its slot back.
 
 # Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
 finish_promotions() {
@@ -2652,16 +3207,13 @@ resume_subscriber() {
 
 check_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
-  local database="${scope%%:*}" node="${scope#*:}" state after before
+  local database="${scope%%:*}" node="${scope#*:}" state losses loss
   state=$({ get_promotion "${scope}" && echo "${progress}"; } \
     | jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}")
+  losses=$(jq -c '.losses[]' <<<"${state}")
+  for loss in ${losses}; do record_loss "${database}" "${loss}"; done
   if jq -e .is_ahead <<<"${state}" >/dev/null; then
-    note_missing_rows "${database}" "${node}-${peer}-ahead" \
-      "${node} lacks its last rows from before its promotion, which only ${peer} has received"
-  elif jq -e '.has_slot | not' <<<"${state}" >/dev/null; then
-    after=$(jq -r .received_until <<<"${state}")
-    before=$(jq -r .last_commit <<<"${state}")
-    note_undelivered_rows "${database}" "${name}" "${node}" "${own}" "${peer}" "${after}" "${before}"
+    info "${peer} has the last commits of the old primary of ${scope}. They will be copied back when all nodes are up"
   fi
   move_subscription "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
 }
@@ -2693,23 +3245,23 @@ check_provider() {
     sql=$(sql_first_applied provider="${peer}" after="${received_until}")
     resumed_at=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
     if [[ "${resumed_at}" == 'null' ]]; then return 0; fi
-    note_undelivered_rows "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" \
+    record_undelivered_commits "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" \
       "${received_until}" "${resumed_at//\"/}"
   fi
   record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
   save_promotion "${scope}" "${record}"
 }
 
-# Notes it if a provider has replicated rows from between two times, in which a subscriber has received nothing.
-note_undelivered_rows() {
+# Records a loss, unless the provider has committed nothing between two times in which a subscriber has received nothing.
+record_undelivered_commits() {
   local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
-  local sql answer
-  sql=$(sql_has_own_rows after="${after}" before="${before}")
+  local sql answer loss
+  sql=$(sql_has_own_commits after="${after}" before="${before}")
   answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
   if [[ "${answer}" == 'false' ]]; then return 0; fi
-  if [[ "${answer}" == 'true' ]]; then answer='lacks'; else answer='may lack'; fi
-  note_missing_rows "${database}" "${subscriber}-${provider}-behind" \
-    "${subscriber} ${answer} rows that ${provider} wrote shortly before a promotion"
+  loss=$(jq -nc --arg node "${subscriber}" --arg origin "${provider}" --argjson after "${after}" \
+    --argjson before "${before}" '{$node, $origin, $after, $before}')
+  record_loss "${database}" "${loss}"
 }
 
 # == accept-writes.sql
@@ -2727,14 +3279,19 @@ SQL
 # Reads the record of the promotion of $node, and the progress of $peer. Prints the state of its subscription:
 #   time       of the last commit that both have, or null if it has applied none recently
 #   position   where it can resume without skipping anything
+#   losses     how far each of the two has got in the commits of $node
 jq_compare_subscriber() {
   jq '
-    input.peers[$peer] as $promotion | input[$node]
-    | ((.last_applied // 0 | tonumber) > ($promotion.last_commit | tonumber)) as $has_later_commits
-    | {slot, received_until, has_slot: $promotion.has_slot, last_commit: $promotion.last_commit,
-      is_ahead: ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)),
+    input.peers[$peer] as $promotion | ($promotion.last_commit | tonumber) as $last_commit | input[$node]
+    | ((.last_applied // 0 | tonumber) > $last_commit) as $has_later_commits
+    | ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)) as $is_ahead
+    | {slot, $is_ahead,
       time: (if $has_later_commits then $promotion.last_commit else .last_applied end),
-      position: ([.lsn, $promotion.position] | min)}' "$@"
+      position: ([.lsn, $promotion.position] | min),
+      losses: [{$node, origin: $node, after: $last_commit, reached: $last_commit},
+        {node: $peer, origin: $node,
+          after: (if $is_ahead or ($promotion.has_slot | not) then .received_at_least | tonumber else $last_commit end),
+          reached: (if $is_ahead then .received_until | tonumber else $last_commit end)}]}' "$@"
 }
 
 # == create-parked-slots.sql
@@ -2779,32 +3336,16 @@ sql_first_applied() {
 SQL
 }
 
-# == has-own-rows.sql
+# == has-own-commits.sql
 
-# Whether this node has replicated rows that it committed after one time and up to another. Tables are read only
-# if it committed anything then, and for rows that have not been changed since.
-sql_has_own_rows() {
+# Whether this node has made a commit of its own after one time and up to another.
+sql_has_own_commits() {
   fill_sql "$@" <<'SQL'
-    SET plan.after = :'after';
-    SET plan.before = :'before';
-    SET plan.found = 'false';
-    DO $$ DECLARE ids xid[]; member record; has_rows boolean;
-    BEGIN
-      SELECT array_agg(id::text::xid8::xid) INTO ids
-      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-        generate_series(greatest(next - 1000000, 3), next) AS id,
-        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-      WHERE c.roident = 0 AND extract(epoch FROM c.timestamp) > current_setting('plan.after')::numeric
-        AND extract(epoch FROM c.timestamp) <= current_setting('plan.before')::numeric;
-      FOR member IN SELECT set_reloid, pg_get_expr(set_row_filter, set_reloid) AS filter
-        FROM spock.replication_set_table WHERE ids IS NOT NULL
-      LOOP
-        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s WHERE xmin = ANY ($1) AND %s)',
-          member.set_reloid, coalesce(member.filter, 'true')) INTO has_rows USING ids;
-        IF has_rows THEN PERFORM set_config('plan.found', 'true', false); RETURN; END IF;
-      END LOOP;
-    END $$;
-    SELECT current_setting('plan.found')
+    SELECT to_jsonb(count(*) > 0) AS has_own_commits
+    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+      generate_series(greatest(next - 1000000, 3), next) AS id,
+      pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+    WHERE c.roident = 0 AND extract(epoch FROM c.timestamp) > :'after' AND extract(epoch FROM c.timestamp) <= :'before'
 SQL
 }
 
@@ -2872,6 +3413,21 @@ sql_reload_settings() {
 SQL
 }
 
+# == skip-keys.sql
+
+# Skips 10,000 values of each sequence that is in use, or a hundredth of what it has left. The old primary may have handed
+# them out, and a row that got such a key again would overwrite the earlier one on the other nodes.
+# Writes: setval, on this node only
+sql_skip_keys() {
+  cat <<'SQL'
+    SET TRANSACTION READ WRITE;
+    SELECT count(setval(format('%I.%I', schemaname, sequencename), (last_value + increment_by * steps)::bigint))
+    FROM pg_sequences, CAST(CASE WHEN increment_by > 0 THEN max_value ELSE min_value END AS numeric) AS bound,
+      least(10000, div(bound - last_value, increment_by * 100.0)) AS steps
+    WHERE last_value IS NOT NULL AND schemaname !~ '^(spock$|pg_temp_)'
+SQL
+}
+
 # == unpark-slot.sql
 
 # Gives a parked slot the name that its subscriber asks for. Without a name, it is only dropped.
@@ -2885,11 +3441,11 @@ sql_unpark_slot() {
 SQL
 }
 
-# ==== 12. Replacement =================================================================================================
+# ==== 13. Replacement =================================================================================================
 # Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
 # surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
 #
-# State in plan-recovery/, on disk or in etcd: repairs, retired
+# State in plan-recovery/, on disk or in etcd: retired
 
 # == opening.sh
 # A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf. The second,
@@ -2924,16 +3480,6 @@ list_missing_redundancy() {
       --arg retired "${retired}"
 }
 
-# == removal.sh
-# Removes a permanently lost host from its databases and from the cluster.
-
-# Verification repeats the note until the operator deletes its file.
-add_repair_note() {
-  local database="$1" note="$2"
-  run mkdir -p -- plan-recovery/repairs
-  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
-}
-
 # == updates.sh
 # Updates databases through the API: several at a time, and each update only once.
 
@@ -2957,7 +3503,7 @@ jq_list_missing_redundancy() {
         | "\(.) has no backup yet: run bash recover.sh here")' "$@"
 }
 
-# ==== 13. Verification ================================================================================================
+# ==== 14. Verification ================================================================================================
 # Asks every instance for evidence that its database is whole, and prints the final table.
 #
 # Sets: DATABASE_ROWS
@@ -2973,7 +3519,6 @@ jq_list_missing_redundancy() {
 #   progress       of a primary: see sql_progress
 #   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
 #   received       of a primary: how far it has got in the WAL of each other node since
-#   duplicates     of a primary: see sql_duplicated_tables
 #   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
 #   has_caught_up  of a replica: whether it has the primary's commits
 #   is_contained   of a replica: whether the primary has its latest commits
@@ -3034,8 +3579,6 @@ collect_replication_evidence() {
   ask_instances "${database}" "${primaries}" sync_event "${name}" "${sql}"
   sql=$(sql_progress)
   ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
-  sql=$(sql_duplicated_tables)
-  ask_instances "${database}" "${primaries}" duplicates "${name}" "${sql}"
 }
 
 # A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
@@ -3095,7 +3638,7 @@ list_repairs() {
     if [[ -e "${file}" ]]; then cat -- "${file}"; fi
     jq -r '.new_repairs[]?' <<<"${row}"
   } | sort -u | awk -v file="${file}" '{ print }
-    END { if (NR) print "copy the missing rows, between nodes with pgEdge ACE (table-diff, then table-repair), then delete " file }'
+    END { if (NR) print "when you have dealt with that (see Repairing a node in databases.md), delete " file }'
 }
 
 # This is no part of get_database_row, whose verdict decides whether a node is opened. recover.sh finds its work in the
@@ -3138,12 +3681,52 @@ build_database_report() {
   done
 }
 
-# Prints the final table, and sets DATABASE_ROWS.
+# Prints each database that replicates as it should, with its nodes. Only then can its rows be compared.
+list_comparable_databases() {
+  jq -r 'select(.replicating and .problems + .unknowns == []) | "\(.id) \(.replicating | tojson)"' <<<"${DATABASE_ROWS}"
+}
+
+compare_databases() {
+  local databases database nodes result
+  databases=$(list_comparable_databases)
+  if [[ -z "${databases}" ]]; then return 0; fi
+  while read -r database nodes; do
+    result=$(compare_rows "${database}" "${nodes}" '[]' </dev/null)
+    add_comparison "${database}" "${result}"
+  done <<<"${databases}"
+}
+
+repair_databases() {
+  local databases database nodes result
+  databases=$(list_comparable_databases)
+  if [[ -z "${databases}" ]]; then return 0; fi
+  while read -r database nodes; do
+    result=$(repair_rows "${database}" "${nodes}" '[]' </dev/null)
+    add_comparison "${database}" "${result}"
+  done <<<"${databases}"
+}
+
+add_comparison() {
+  local database="$1" result="$2"
+  local description
+  description=$(jq_describe_comparison -c <<<"${result}")
+  DATABASE_ROWS=$(jq_add_comparison -c --arg database "${database}" --argjson result "${result}" \
+    --argjson description "${description}" <<<"${DATABASE_ROWS}")
+}
+
+# Succeeds if --apply would repair rows or write a repair note.
+has_pending_repairs() {
+  local notes
+  notes=$(list_new_repair_notes)
+  [[ -n "${notes}" ]] || jq -se 'any(.is_repairable)' <<<"${DATABASE_ROWS}" >/dev/null
+}
+
+# Prints the final table from DATABASE_ROWS.
 report_databases() {
   local table line down database
-  DATABASE_ROWS=$(build_database_report)
   if [[ -z "${DATABASE_ROWS}" ]]; then
-    info 'The cluster has no databases'
+    advise 'The cluster has no databases'
+    add_to_summary 'Databases: none'
     return 0
   fi
   if has_marker from-backup; then
@@ -3155,6 +3738,8 @@ report_databases() {
   fi
   table=$(jq_format_database_table -sr <<<"${DATABASE_ROWS}")
   while IFS= read -r line; do info "${line}"; done <<<"${table}"
+  line=$(jq_summarize_databases -sr <<<"${DATABASE_ROWS}")
+  add_to_summary "Databases: ${line}"
 }
 
 # A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.
@@ -3193,11 +3778,14 @@ require_healthy_databases() {
       "run this script again. If they cannot be queried from ${HOST}, check them yourself and add --skip-verification ${unverified}"
   fi
   unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
-  if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
+  if [[ -n "${unfinished}" ]]; then advise "WARNING: the table above lists work that is left for ${unfinished}"; fi
 }
 
 verify_databases() {
-  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has verified them in its preflight checks
+  DATABASE_ROWS=$(build_database_report)
+  # When: a database has several nodes
+  repair_databases
+  report_databases
   # Rarely: rows may be missing
   save_repair_notes
   require_healthy_databases
@@ -3296,6 +3884,21 @@ die_unreadable_databases() {
   die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
 }
 
+# == add-comparison.jq
+
+# Reads the rows of the final table. Adds the $result of comparing the nodes of $database, in the words of $description.
+jq_add_comparison() {
+  jq '
+    def add_note($text): .needs_repair = true | .notes += ["\($text): " + if .is_repairable then "run bash recover.sh"
+      else "see Repairing a node in databases.md" end];
+
+    if .id != $database then .
+    elif $result == null then .unknowns += ["\($description.differing): see the warning above"]
+    else .is_repairable = ($result.pending != [] and $result.errors == [])
+      | reduce ($description | .differing, .skipped | values) as $text (.; add_note($text))
+    end' "$@"
+}
+
 # == add-unfinished-promotions.jq
 
 # Reads the records of unfinished promotions, and then rows of the table. Until then, nobody knows whether rows are missing.
@@ -3384,17 +3987,6 @@ jq_assess_database() {
     def judge_copies:
       .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
 
-    # Copies of one row have the same commit time, and only the first is kept. Deletes in such a table do not replicate.
-    def judge_duplicates:
-      .node_name as $node | select(.spock)
-      | if .duplicates == null then unknown("could not check the tables without a key on \($node) for duplicates")
-        else .duplicates[]
-          | problem("\($node) has received rows of \(.) twice after a crash: " + advise($node;
-            "DELETE FROM ONLY \(.) WHERE ctid = ANY (ARRAY(SELECT ctid FROM (SELECT ctid, dense_rank() OVER ("
-            + "PARTITION BY ROW(t.*)::text, pg_xact_commit_timestamp(xmin) ORDER BY age(xmin) DESC) AS copy FROM ONLY \(.) AS t "
-            + "WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0) AS copies WHERE copy > 1));"))
-          + {is_final: true} end;
-
     # See find-gaps.jq. Waiting closes a gap only if a replicated statement was on its way.
     def judge_gap:
       problem(if .sql then "\(.text): \(advise(.node; .sql))" else .text end)
@@ -3434,7 +4026,7 @@ jq_assess_database() {
         else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
 
     [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
-      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies, judge_duplicates),
+      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies),
       ($gaps[] | judge_gap)] as $findings
     | (.spec.nodes | length) as $nodes
     | {
@@ -3442,6 +4034,7 @@ jq_assess_database() {
       primaries: ($primaries | length | ratio($nodes)),
       replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
       replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
+      replicating: (if $nodes > 1 and ($primaries | length) == $nodes then [$database.spec.nodes[].name] else null end),
       down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
       problems: ($findings | texts("problem")),
       unknowns: ($findings | texts("unknown")),
@@ -3461,49 +4054,19 @@ sql_close_wal_segment() {
 SQL
 }
 
-# == duplicated-tables.sql
-
-# The tables without a key in which this node has applied a transaction twice. Spock does that if a subscriber and its
-# provider have both crashed. Tables are read only if a provider's commit times have gone back or repeated.
-sql_duplicated_tables() {
-  cat <<'SQL'
-    SET plan.duplicates = '[]';
-    DO $$ DECLARE times timestamptz[]; member regclass; has_duplicates boolean; names text[] := '{}';
-    BEGIN
-      SELECT array_agg(DISTINCT timestamp) INTO times FROM (
-        SELECT c.timestamp, max(c.timestamp) OVER (PARTITION BY c.roident ORDER BY id) AS latest,
-          count(*) OVER (PARTITION BY c.roident, c.timestamp) AS commits
-        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-          generate_series(greatest(next - 100000, 3), next) AS id,
-          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-        WHERE c.roident <> 0) AS applied
-      WHERE timestamp < latest OR commits > 2; -- Spock records its progress in a second commit
-      FOR member IN SELECT oid FROM pg_class WHERE relkind = 'r' AND times IS NOT NULL
-        AND oid IN (SELECT set_reloid FROM spock.replication_set_table)
-        AND oid NOT IN (SELECT indrelid FROM pg_index WHERE indisprimary OR indisreplident)
-      LOOP
-        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s AS t
-          WHERE pg_xact_commit_timestamp(xmin) IN (SELECT unnest($1))
-          GROUP BY ROW(t.*)::text, pg_xact_commit_timestamp(xmin) HAVING count(DISTINCT xmin::text) > 1)', member)
-        INTO has_duplicates USING times;
-        IF has_duplicates THEN names := names || (pg_identify_object('pg_class'::regclass, member, 0)).identity; END IF;
-      END LOOP;
-      PERFORM set_config('plan.duplicates', to_jsonb(names)::text, false);
-    END $$;
-    SELECT current_setting('plan.duplicates')
-SQL
-}
-
 # == format-database-table.jq
 
 # Formats an array of rows, with one line for each thing that is left to do.
 jq_format_database_table() {
   jq '
+    # The status of a row of the final table.
+    def status: if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
+      elif .needs_repair then "REPAIR" else "ok" end;
+
+
     [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
       (.[] | (.problems + .unknowns + .notes) as $items
-        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
-          elif .needs_repair then "REPAIR" else "ok" end,
-          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
+        | [.id, status, (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
           ($items[1:][] | ["", "", "", "", "", .]))]
     | (transpose | map(map(length) | max + 2)) as $widths
     | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add' "$@"
@@ -3539,6 +4102,20 @@ jq_pair_replicas() {
     | group_by(.node_name)[]
     | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
     | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"' "$@"
+}
+
+# == summarize-databases.jq
+
+# Reads the rows of the final table as an array, and prints them in one line.
+jq_summarize_databases() {
+  jq '
+    # The status of a row of the final table.
+    def status: if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
+      elif .needs_repair then "REPAIR" else "ok" end;
+
+
+    (group_by(status) | map("\(if length > 3 then length else map(.id) | join(", ") end) \(.[0] | status)") | join("; "))
+    + if any(.notes[]?) or any(status != "ok") then ". The table above says what is left" else "" end' "$@"
 }
 
 # ---- runtime: the same in every script
@@ -3668,7 +4245,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  info "Done. Next: ${NEXT}"
+  advise "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail

@@ -31,6 +31,7 @@
 #   --retire HOST,HOST   like --gone, for hosts that no machine will replace
 #   --reattach HOST,HOST   on the recovery host: drop the etcd membership of servers whose etcd data alone is bad
 #   --join HOST,HOST   on the recovery host: join client hosts that have been cleared
+#   --also HOST,HOST   other hosts that are permanently lost
 #   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
 #
 # New addresses:
@@ -39,8 +40,7 @@
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #
 # Databases:
-#   --also HOST,HOST   other hosts that are permanently lost
-#   --accept-divergence DB,DB   continue although the surviving nodes of these databases may hold different rows
+#   --accept-divergence DB,DB   do not repair the rows in which the surviving nodes of these databases differ
 #   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
 #   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
@@ -59,7 +59,7 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" GUIDED="${GUIDED:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -102,11 +102,11 @@ readonly -A OPTION_SYNTAX=(
   ['--retire']='HOST,HOST'
   ['--reattach']='HOST,HOST'
   ['--join']='HOST,HOST'
+  ['--also']='HOST,HOST'
   ['--swarm-token-file']='FILE'
   ['--host']='HOST'
   ['--address']='ADDRESS'
   ['--moved']='HOST=ADDRESS,...'
-  ['--also']='HOST,HOST'
   ['--accept-divergence']='DB,DB'
   ['--restore-database']='DB,DB'
   ['--delete-database']='DB,DB'
@@ -124,7 +124,7 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   '01-prepare-on-host-1.sh prepare host-1 host-1 always --fenced --from --identity --hold-promotions'
   '02-restore-on-host-1.sh restore host-1 host-1 always'
   '03-rewrite-on-host-1.sh rewrite host-1 host-1 always'
-  '04-start-on-host-1.sh start host-1 host-1 always'
+  '04-start-on-host-1.sh start host-1 host-1 always --also'
   '05-reattach-on-host-2.sh reattach host-2 host-2 always --swarm-token-file'
   '06-reattach-on-host-3.sh reattach host-3 host-3 always --swarm-token-file'
   'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --retire --reattach --quorum-intact --accept-divergence --restore-database --delete-database --release --connect-as --parallel'
@@ -139,6 +139,7 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
 main() {
   local caller_dir="${PWD}"
   start_in_bundle "$@"
+  open_summary
   keep_piped_identity
   if [[ ! -f "${caller_dir}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
   require_valid_host_options
@@ -181,6 +182,15 @@ can_reattach() {
   local row
   row=$(find_row "${host}" reattach)
   [[ -n "${row}" ]] && ! is_gone "${host}"
+}
+
+# The scripts leave the closing words to this one. The file has no name, so nothing is left behind.
+open_summary() {
+  local file
+  file=$(mktemp /dev/shm/plan.XXXXXXXX)
+  exec 8>>"${file}"
+  rm -- "${file}"
+  export GUIDED='yes'
 }
 
 # A pipe can be read only once, but the dry run and --apply both need the key. run_script hands it to each.
@@ -242,7 +252,7 @@ observe_cluster() {
   if [[ -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]]; then HAS_CREDENTIALS='yes'; fi
   if is_restoring || ! HOST_ENTRIES=$(get_host_entries); then return 0; fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-  learn_new_addresses
+  learn_new_addresses "${HOST_ENTRIES}"
   JOINED_HOSTS=$(list_joined_hosts)
   if has_removed_hosts; then RETIRED_HOSTS=$(list_recorded retired) || RETIRED_HOSTS=''; fi
   if ((POSITION == ${#SCRIPTS[@]})); then UNRESTORED=$(list_recorded restore) || UNRESTORED='?'; fi
@@ -281,7 +291,7 @@ read_recovery_keys() {
     && ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" etcdctl_within 10 get --prefix "${option}" "plan-recovery/${folder}/"
 } 2>/dev/null
 
-# Prints the hosts that are `retired`, or the databases that are waiting for a `restore` or had hosts `removed`.
+# Prints the hosts that are `retired`, the databases that are waiting for a `restore`, or the nodes with `holds`.
 list_recorded() {
   local folder="$1"
   read_recovery_keys "${folder}" --keys-only | sed -n 's|.*/||p'
@@ -518,9 +528,10 @@ run_row() {
     run_script "${script}" "${role}" "${flags}"
   fi
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
-  # These scripts release what they can, but take no decision from the operator.
-  if [[ "${LAST_APPLIED}" == "${script}" && -n "${OPTIONS[--promote]:-}${OPTIONS[--also]:-}" ]] \
-    && is_one_of "${role}" start reattach; then
+  # Phase 4 and reattach release what they can, but do not take these decisions from the operator.
+  if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
+  if [[ "${role}" == 'start' && -n "${OPTIONS[--promote]:-}" ]] \
+    || [[ "${role}" == 'reattach' && -n "${OPTIONS[--promote]:-}${OPTIONS[--also]:-}" ]]; then
     release_held_nodes
   fi
 }
@@ -570,7 +581,29 @@ run_script() {
   bash "${script}" --apply "${arguments[@]}" >&2 9<<<"${IDENTITY}" || status=$?
   if ((status != 0)) && ! is_tolerated "${role}" "${status}"; then handle_failure "${status}" "${script}" "${role}"; fi
   log_after=$(get_log_size)
-  if [[ "${log_after}" != "${log_before}" && "${role}" != 'promote' ]]; then LAST_APPLIED="${script}"; fi
+  if [[ "${log_after}" == "${log_before}" || "${role}" == 'promote' ]]; then return; fi
+  LAST_APPLIED="${script}"
+  if ((status == 0)); then record_achievement "${script}"; fi
+}
+
+record_achievement() {
+  local script="$1"
+  local row path role subject achievement
+  for row in "${SCRIPTS[@]}"; do
+    read -r path role _ subject _ <<<"${row}"
+    if [[ "${path}" == "${script}" ]]; then break; fi
+  done
+  case "${role}" in
+    prepare | restore | rewrite) return ;;
+    start) achievement='restored quorum' ;;
+    remove) achievement="removed ${subject}" ;;
+    re-add) achievement='rebuilt database instances' ;;
+    verify) achievement='verified the cluster' ;;
+    clients) achievement='started the client hosts' ;;
+    client-clear | client-swarm) achievement="prepared ${subject}" ;;
+    *) achievement="brought ${subject} back" ;;
+  esac
+  if ! is_one_of "${achievement}" "${ACHIEVEMENTS[@]}"; then ACHIEVEMENTS+=("${achievement}"); fi
 }
 
 # A node that stays held does not stop the recovery, which may bring back the instance that it is waiting for.
@@ -634,8 +667,9 @@ handle_failure() {
 
 hand_over() {
   local row="$1"
-  local script role host subject command='bash recover.sh' gone="${OPTIONS[--gone]:+${OPTIONS[--gone]},}"
+  local script role host subject machine command='bash recover.sh' gone="${OPTIONS[--gone]:+${OPTIONS[--gone]},}"
   read -r script role host subject _ <<<"${row}"
+  machine="${ADDRESSES_OF["${host}"]%% *}"
   if is_one_of "${role}" join client-clear; then command="${JOIN_COMMAND}"; fi
   if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then
     info "${DATA_DIR_OF["${HOST}"]} holds no credentials. If its disk is only unmounted, mount it and run recover.sh again."
@@ -644,7 +678,11 @@ hand_over() {
   elif [[ "${role}" == 'client-join' ]]; then
     command+=" --join ${subject}"
   elif is_one_of "${role}" join client-clear && is_removed "${host}"; then
+    machine='its new machine'
     info "Only if no machine will replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
+    if [[ "${role}" == 'join' ]]; then
+      info "To join the Swarm, ${host} needs a token. Run docker swarm join-token manager here, and add --swarm-token-file - to paste it there"
+    fi
   elif [[ "${host}" != "${RECOVERY_HOST}" ]]; then
     info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --gone ${gone}${host}"
   fi
@@ -652,8 +690,7 @@ hand_over() {
   if [[ "${host}" != "${RECOVERY_HOST}" ]] && is_ip_address "${ADDRESSES_OF["${host}"]%% *}"; then
     info "If ${host} has a new address, add: --host ${host} --address ADDRESS"
   fi
-  finish 0 elsewhere "Next: ${script}. Log in to ${host} (${ADDRESSES_OF["${host}"]%% *}) and run: ${command}" \
-    "${script}" "${host}"
+  finish 0 elsewhere "Next: ${script}. Log in to ${host} (${machine}) and run: ${command}" "${script}" "${host}"
 }
 
 # Prints the moves that the next host cannot learn from the cluster: that of the recovery host, and those of client
@@ -671,14 +708,36 @@ get_moved_option() {
   if [[ -n "${moves}" ]]; then echo " --moved ${moves}"; fi
 }
 
+# Says what this run has done, and the latest that any of its scripts has found out.
+print_summary() {
+  local achieved cluster databases
+  echo >&3 || true
+  if ((${#ACHIEVEMENTS[@]} > 0)); then
+    printf -v achieved ', %s' "${ACHIEVEMENTS[@]}"
+    info "Done: ${achieved#, }"
+  fi
+  if [[ -z "${REGISTERED_HOSTS:-}" ]]; then return; fi
+  cluster=$(sed -n 's/^Cluster: //p' /dev/fd/8 | tail -n 1)
+  databases=$(sed -n 's/^Databases: //p' /dev/fd/8 | tail -n 1)
+  info "Cluster: the API is up${cluster:+; ${cluster}}"
+  info "Databases: ${databases:-$(describe_unverified_databases)}"
+}
+
+describe_unverified_databases() {
+  local held
+  held=$(list_recorded holds | paste -sd ' ') || held=''
+  echo "not verified by this run${held:+. Without a primary: ${held}}"
+}
+
 finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
   local left
   left=$(printf '%s\n' "${LEFT[@]}")
-  if [[ -n "${left}" ]]; then info "Left to do: ${left//$'\n'/; }"; fi
   if [[ "${state}" == 'stopped' ]] && has_moved "${RECOVERY_HOST}"; then
     info "On any other host, add:$(get_moved_option '' || true)"
   fi
+  print_summary
+  if [[ -n "${left}" ]]; then info "Left to do: ${left//$'\n'/; }"; fi
   info "${text}"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then
     jq -n --arg plan 'acme-host-1' --arg host "${HOST}" --arg state "${state}" --arg text "${text}" --arg left "${left}" \
@@ -839,10 +898,24 @@ debug() {
   log "${text}"
 }
 
+# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
 warn() {
   local text="$1"
-  info "WARNING: ${text}"
+  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
+    debug "WARNING: ${text}"
+  else
+    info "WARNING: ${text}"
+    add_to_summary "WARNING: ${text}"
+  fi
 }
+
+# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+is_guided() { [[ -n "${GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
 
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
 # tell a reported error from a command that failed silently.
@@ -1079,10 +1152,11 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+# Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
 learn_new_addresses() {
+  local host_entries="$1"
   local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${host_entries}")
   while read -r host state addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
@@ -1579,7 +1653,7 @@ get_keys_below() {
 
 get_hold_name() { echo plan-recovery-hold; }
 
-# ==== 11. Promotion ===================================================================================================
+# ==== 12. Promotion ===================================================================================================
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
@@ -1628,7 +1702,7 @@ get_quarantined_instances() {
 }
 
 # == subscribers.sh
-# Compares a promoted node with each of its peers, notes the rows that either lacks, and gives the peer its slot back.
+# Compares a promoted node with each of its peers, records the commits that either lacks, and gives the peer its slot back.
 
 # Prints the promotions for which something can be done now.
 list_due_promotions() {
@@ -1652,7 +1726,7 @@ jq_list_due_promotions() {
         or any(.value.peers | keys[] | "\($database):\(.)"; has_primary or (IN($instances[].scope) | not))).key' "$@"
 }
 
-# ==== 12. Replacement =================================================================================================
+# ==== 13. Replacement =================================================================================================
 # Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
 # surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
 
@@ -1674,6 +1748,7 @@ trap '' HUP PIPE # a dropped SSH session must not stop the recovery between two 
 SELF=$(readlink -f -- "$0")
 POSITION=0 # the first row of SCRIPTS that this run has not dealt with
 FINISHED=()
+ACHIEVEMENTS=() # in words, for the summary
 AWAITED=()
 LEFT=() # what keeps the cluster from being as redundant as before
 POSTPONED=''

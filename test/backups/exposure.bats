@@ -35,8 +35,8 @@ assert_metric() { assert_line "plan_$1{cluster=\"acme\",host=\"host-1\",$2} $3";
   echo "[{\"status\": {\"code\": 0}, \"backup\": [{\"timestamp\": {\"stop\": $(date -d '3 hours ago' +%s)}}]}]" \
     >"${WORK}/swarm/spread-n1"
   echo '[{"status": {"code": 2}, "backup": []}]' >"${WORK}/swarm/replicas-n1"
-  jq -n --arg time "$(date -d '10 days ago' -Is)" '{tasks: [{type: "node_backup", node_name: "n1", status: "completed",
-    completed_at: $time}]}' | tee "${WORK}/api/v1/databases.replicas.tasks" >"${WORK}/api/v1/databases.remote.tasks"
+  jq -n --arg time "$(date -d '10 days ago' -Is)" '{tasks: [{type: "node_backup", instance_id: "replicas-n1-a",
+    status: "completed", completed_at: $time}]}' | tee "${WORK}/api/v1/databases.replicas.tasks" >"${WORK}/api/v1/databases.remote.tasks"
 
   rehearse
   assert_row etcd 'any 2 of host-1, host-2, host-3' 'host-1, host-2, host-3' NONE
@@ -62,7 +62,7 @@ assert_metric() { assert_line "plan_$1{cluster=\"acme\",host=\"host-1\",$2} $3";
 }
 
 @test "the smallest losses are those that trying every set of hosts finds" {
-  local layouts="${BATS_TEST_TMPDIR}/layouts" program=templates/functions/14-backup/assess-losses.jq voters down
+  local layouts="${BATS_TEST_TMPDIR}/layouts" program=templates/functions/15-backup/assess-losses.jq voters down
   # Every database of one or two nodes on five hosts, with up to three instances a node.
   jq -cn 'def subsets: if length == 0 then [] else (.[1:] | subsets) as $rest | $rest, [.[0]] + $rest end;
     def node: ["a", "b", "c", "d", "e"] | subsets | select(length | IN(1, 2, 3));

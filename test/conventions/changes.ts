@@ -46,7 +46,7 @@ const harmless = [
   /^call_rclone: rclone /u, // lists features; transfers go through run
   /^get_repository_info: .* pgbackrest info /u,
   /^stream_snapshot: \$\{extract/u, // tar, to standard output
-  /^query_instance: (psql|docker_once exec) /u, // a SELECT
+  /^query_instance: (psql|docker exec) /u, // a SELECT
   /^read_wal: docker_once run --rm --network none /u, // pg_waldump, on a read-only mount
   // These write below SCRATCH, which is in memory.
   /^main: mktemp -d \/dev\/shm\//u,

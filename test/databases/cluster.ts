@@ -61,6 +61,8 @@ export function createCluster() {
     progress: {} as Record<string, Record<string, number>>,
     /** What instances answer to verification, if not what a healthy one does. */
     postgres: {} as Record<string, Answers | null>,
+    /** What a comparison of the rows finds, before and after a repair, if they are not equal. Null makes it fail. */
+    rows: { compared: {}, repaired: {} } as Record<'compared' | 'repaired', object | null>,
     /** Answers every query instead, from a real Postgres. */
     forwardQuery: null as ((args: readonly string[]) => string | undefined) | null,
     /** For each node, the time of the last commit that it has applied, if that is recent enough to be found. */
@@ -175,6 +177,8 @@ function runEtcdctl(cluster: Cluster, command: string, key: string, input: strin
   if (keyWithValue !== undefined) etcd.set(keyWithValue, key);
   else if (command.includes(' put ')) etcd.set(key, input);
   if (command.includes(' del ')) etcd.delete(key);
+  if (command.includes(' del --prefix '))
+    for (const name of etcd.keys()) if (name.startsWith(key)) etcd.delete(name);
   if (command.includes('--keys-only plan-recovery/')) {
     return [...etcd.keys()].filter((name) => name.startsWith(key)).join('\n\n');
   }

@@ -32,7 +32,7 @@ async function assess(config: object, standby = 'b', gone = '') {
     state: each.id === 'b' && gone === '' ? { position: 100 } : null,
   }));
   const variables = ['--argjson', 'node', node, '--arg', 'gone', gone, '--arg', 'named', ''];
-  return jq('11-promotion/find-missing-instances', variables, surveyed).json();
+  return jq('12-promotion/find-missing-instances', variables, surveyed).json();
 }
 
 test.each([
@@ -47,7 +47,7 @@ test.each([
 test('a paused node names its remedy', async () => {
   const verdict = await assess({ pause: true });
   const options = ['-r', '--arg', 'recovery_host', 'host-b'];
-  expect(await jq('11-promotion/describe-hold', options, verdict).text()).toContain(
+  expect(await jq('12-promotion/describe-hold', options, verdict).text()).toContain(
     'patronictl resume',
   );
 });

@@ -4,6 +4,8 @@ import type { Cluster, Database } from './cluster.ts';
 
 const position = 50_331_648;
 
+const equalRows = { repaired: [], pending: [], differing: {}, errors: [], skipped: [] };
+
 /** What an instance answers instead. `null` as a whole or as an answer makes the query fail. */
 export interface Answers {
   readonly state?: object;
@@ -13,18 +15,20 @@ export interface Answers {
   readonly received?: object;
   readonly syncEvent?: () => number;
   readonly hasCommits?: boolean | null;
+  readonly disk?: object;
   readonly isArchived?: boolean | null;
 }
 
 /** The reply to a psql command: undefined if it is no query of verification, and null if it fails. */
 export function answerQuery(
-  { database: current, samples, postgres, commands }: Cluster,
+  { database: current, samples, postgres, commands, rows }: Cluster,
   command: string,
 ): unknown {
   const database = samples[0] ?? current;
   const lastOf = (word: string) => commands.findLastIndex((earlier) => earlier.includes(word));
-  const isVerifying = lastOf('has_large_objects') >= 0;
-  const hasSentEvents = lastOf('spock.sync_event') > lastOf('has_large_objects');
+  const isVerifying =
+    lastOf('is_replaying') >= 0 || lastOf('has_large_objects') > lastOf('pg_temp');
+  const hasSentEvents = lastOf('SELECT spock.sync_event() -') > lastOf('has_large_objects');
   const id = /host=postgres-([\w-]+)/u.exec(command)?.[1] ?? '';
   const instance = database.instances.find((each) => each.id === id);
   const given = postgres[id];
@@ -34,6 +38,11 @@ export function answerQuery(
     Object.fromEntries(database.spec.nodes.map(({ name }) => [name, value]));
   const progress = perNode({ lsn: position });
   const replies: Readonly<Record<string, () => unknown>> = {
+    'pg_temp.compare': () => {
+      const result = command.includes('pg_temp.repair_node') ? rows.repaired : rows.compared;
+      return result === null ? null : { ...equalRows, ...result };
+    },
+    'df -Pk': () => ({ size: position, free: 2 ** 30, wal_rate: 1000, ...answers.disk }),
     is_replaying: () => ({
       is_primary: instance?.postgres?.role === 'primary',
       commits: { 740: '1798260792.631311' },
@@ -63,8 +72,6 @@ export function answerQuery(
             extensions: [],
             ...answers.spock,
           },
-    'plan.duplicates': () => [],
-    'spock.exception_log': () => [],
     'spock.sync_event': answers.syncEvent ?? (() => position),
     // The removal of a host asks this too.
     ...(isVerifying && {

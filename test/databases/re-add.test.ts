@@ -353,3 +353,15 @@ test('does not rebuild the recovery host from survivors that differ, or from unr
   expectExit(await rebuild(), 75, 'could not read what etcd stores');
   expect(cluster.changes).toEqual([]);
 });
+
+test('warns if a survivor may not have room for the WAL that it retains', async () => {
+  const { cluster, run } = await replaceHost2();
+  expect((await run('re-add-host-2')).output).not.toContain('Make room');
+  cluster.postgres['db1-n1-689qacsi'] = { disk: { size: 2 ** 33, wal_rate: 2 ** 20 } };
+  expectExit(
+    await run('re-add-host-2'),
+    3,
+    'n1-689qacsi has 1024 MB free, but may have to retain 1420 MB',
+  );
+  expect(JSON.parse(cluster.etcd.get('plan-recovery/removed/db1') ?? '').size).toBe(50_331_648);
+});

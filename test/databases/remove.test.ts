@@ -240,19 +240,44 @@ test('waits for the replica of a lost primary to be promoted', async () => {
   expect(cluster.changes).toEqual([]);
 });
 
-test('survivors that differ need confirmation, and verification repeats the repair', async () => {
-  const { cluster, remove, call, useInstalledJq } = await loseHost2();
+const differing = { differing: { 'public.t': 160 } };
+
+test('survivors that differ are repaired before the removal, but not in a dry run', async () => {
+  const { cluster, run, remove, useInstalledJq } = await loseHost2();
   useInstalledJq();
   cluster.progress.n3 = { n2: 1000 };
   const finding = /n3 is the most complete copy of n2 .* n1 is 100 bytes of WAL behind/u;
-  expectExit(await remove('--accept-divergence', 'db11'), 78, finding, 'table-repair');
+  expectExit(await run('remove-host-2'), 3, finding, 'gets the rows that it has missed');
+  expect(cluster.commands.join()).not.toContain('pg_temp.repair_node');
+
+  cluster.rows.repaired = { repaired: [{ node: 'n1', action: 'insert', rows: 150 }] };
+  expectExit(await remove('--accept-divergence', 'db11'), 0, 'on n1 (150 inserts)');
+  expect(cluster.commands.join()).toContain('[{"node":"n1","origin":"n2",');
+  expect(cluster.changes).toEqual([update, removal]);
+});
+
+test.each([
+  [differing, 'differ in 160 rows of public.t'],
+  [null, 'could not be compared'],
+])('a repair that leaves %j keeps the lost node', async (result, message) => {
+  const { cluster, remove } = await loseHost2();
+  cluster.progress.n3 = { n2: 1000 };
+  cluster.rows.repaired = result;
+  expectExit(await remove(), 75, message, 'add --accept-divergence db1');
   expect(cluster.changes).toEqual([]);
-  expectExit(await remove('--accept-divergence', 'db1'), 0);
+});
+
+test('an accepted difference is counted and left alone, and verification repeats it', async () => {
+  const { cluster, remove, call } = await loseHost2();
+  cluster.progress.n3 = { n2: 1000 };
+  cluster.rows = { compared: differing, repaired: differing };
+  expectExit(await remove('--accept-divergence', 'db1'), 0, '160 rows of public.t. You have');
+  expect(cluster.commands.join()).not.toContain('pg_temp.repair_node');
   expectExit(
     await call('verify', 'verify_databases'),
     0,
-    finding,
     /db1 +REPAIR/u,
+    'differ in 160 rows',
     'host-2 was removed',
     'work that is left for db1',
   );
@@ -262,9 +287,9 @@ test('survivors that have applied the same last commit are equal, whatever their
   const { cluster, run } = await loseHost2();
   cluster.progress.n3 = { n2: 1324 };
   cluster.lastApplied = { n1: '1798259815.666905', n3: '1798259815.666906' };
-  expectExit(await run('remove-host-2'), 78, 'n1 is 424 bytes of WAL behind');
+  expectExit(await run('remove-host-2'), 3, 'n1 is 424 bytes of WAL behind');
   cluster.lastApplied.n3 = '1798259815.666905';
-  expectExit(await run('remove-host-2'), 3);
+  expect((await run('remove-host-2')).output).not.toContain('behind');
 });
 
 test('a survivor that cannot be queried does not count as equal', async () => {
@@ -274,13 +299,13 @@ test('a survivor that cannot be queried does not count as equal', async () => {
 });
 
 test('without a local instance, a temporary service runs the query', async () => {
-  const { cluster, remove } = await loseHost2();
+  const { cluster, run } = await loseHost2();
   cluster.progress.n3 = { n2: 1000 };
   cluster.docker = {
     'service inspect': JSON.stringify(readRecording('swarm-services')),
     'service ps': 'Complete 1 second ago',
   };
-  expectExit(await remove(), 78, 'n3 is the most complete');
+  expectExit(await run('remove-host-2'), 3, 'n3 is the most complete');
   const created = cluster.commands.find((command) => command.startsWith('docker service create'));
   expect(created).toContain('"target=/opt/pgedge/certificates","readonly"');
   expect(created).not.toContain('/opt/pgedge/data');
@@ -288,9 +313,9 @@ test('without a local instance, a temporary service runs the query', async () =>
 });
 
 test('with systemd, the local psql runs the query', async () => {
-  const { cluster, remove } = await loseHost2('systemd');
+  const { cluster, run } = await loseHost2('systemd');
   storeCertificates(cluster);
-  expectExit(await remove(), 0);
+  expectExit(await run('remove-host-2'), 3);
   expect(cluster.commands.filter((command) => !command.startsWith('etcdctl'))).toEqual([
     expect.stringMatching(/^psql .*-n1-/u),
     expect.stringMatching(/^psql .*-n3-/u),

@@ -16,7 +16,9 @@ async function loseSite(spec: object = {}) {
   database.spec.backup_config = { repositories: [{ ...repository, retention_full: 7 }] };
   database.spec.scripts = { post_init: ['CREATE ROLE app'] };
   Object.assign(database.spec, spec);
-  cluster.tasks = [{ task_id: 'a', type: 'node_backup', node_name: 'n2', status: 'completed' }];
+  cluster.tasks = [
+    { task_id: 'a', type: 'node_backup', instance_id: 'db1-n2-a', status: 'completed' },
+  ];
   host.loseInstanceData();
   for (const id of ['host-2', 'host-3']) setHostState(cluster, id, 'unreachable');
   const remove = (...args: string[]) =>

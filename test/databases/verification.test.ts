@@ -67,7 +67,7 @@ test.each<[string, Answers]>([
   cluster.postgres[findId('n1')] = answers;
   expectExit(await verify(), 75, /db2 +BROKEN/u, problem);
   cluster.postgres = {};
-  expectExit(await verify(), 0, /db2 +REPAIR/u, 'table-repair');
+  expectExit(await verify(), 0, /db2 +REPAIR/u, 'Repairing a node');
 });
 
 test.each<[string, string, 'primary' | 'replica', Answers | null]>([
@@ -179,4 +179,17 @@ test('phase 4 does not record an unreadable database list as empty', async () =>
   cluster.overrides.set('GET /v1/databases', [500, '']);
   expectExit(await call('start', 'record_database_state'), 75, 'could not list the databases');
   expect(() => read('plan-recovery/run/failed-before')).toThrow('ENOENT');
+});
+
+test('a database whose rows could not be compared is not verified', async () => {
+  const { cluster, verify } = await startWith('healthy-three-nodes');
+  cluster.rows.repaired = null;
+  expectExit(await verify(), 75, /db1 +NOT VERIFIED .* could not be compared/u);
+});
+
+test('a table that could not be compared after a loss is noted', async () => {
+  const { cluster, verify, read } = await startWith('healthy-three-nodes');
+  cluster.rows.repaired = { skipped: ['public.one_way'] };
+  expectExit(await verify(), 0, /db1 +REPAIR .* rows may be missing from public.one_way/u);
+  expect(read('plan-recovery/repairs/db1')).toContain('public.one_way');
 });

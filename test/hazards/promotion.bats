@@ -154,7 +154,7 @@ finish_recovery() {
   in_world commit_row unsent
   lose_quorum
   recovered host-1 'Log in to host-2' "${fenced[@]}"
-  assert_output --partial 'Data loss: Commits that only app-n1-host2 on host-2 has'
+  assert_output --partial 'At risk: any commit that only app-n1-host2 on host-2 has'
   switch_on host-2
   pass_time 60
   assert_equal "$(get_rows host-2)" '0 1 2'
@@ -211,7 +211,7 @@ finish_recovery() {
   refute_output --partial 'Next: if-needed/promote'
   refused_with 64 '--promote names ap,' "${three}/if-needed/promote-on-host-1.sh" --promote ap
   allowed "${three}/if-needed/promote-on-host-1.sh" --promote app
-  assert_output --partial 'Data loss: Commits that only app-n1-host2 on host-2 has will be missing'
+  assert_output --partial 'At risk: any commit that only app-n1-host2 on host-2 has'
   assert_held
   applied "${three}/if-needed/promote-on-host-1.sh" --promote app
   assert_primary host-1 '0 1'

@@ -286,7 +286,9 @@ async function scanForSecrets(folder: string, secrets: readonly string[]): Promi
 export function verifyLoss(operator: Operator, baseline: Baseline, expected: Expectation): Proof {
   const { path } = scriptOf(operator.bundle, 'prepare');
   const ran = operator.runs.filter((one) => one.path === path).map(({ output }) => output);
-  const stated = [...ran.join('\n').matchAll(/(Data loss: .* after revision (\d+).*)/gu)].at(-1);
+  const stated = [
+    ...ran.join('\n').matchAll(/((?:Data loss|At risk): .* after revision (\d+).*)/gu),
+  ].at(-1);
   if (stated === undefined) throw new Error('phase 1 stated no revision');
   const [, text, revision] = stated;
   if (Number(revision) < baseline.revision) {

@@ -64,3 +64,12 @@ load case
   assert [ ! -e "$(data_path host-2 instances/db-1)" ]
   assert [ -f "$(data_path host-2 instances)"/.before-*/db-1/base ]
 }
+
+@test "a new machine warns if it has no room for the instances that its host had" {
+  world_before "${join}"
+  run_function "${join}" 'get_keys_below() {
+    echo "{\"db1\": {\"size\": 1e15, \"hosts\": {\"host-2\": {\"instances\": [1, 2]}}}, \"db2\": {\"size\": 1e15}}"
+  }
+  check_room_for_instances'
+  assert_output --partial 'the databases of host-2 need 1907348633 MB'
+}

@@ -17,7 +17,7 @@ load case
   set_state uncommitted 3
   in_world saved_snapshot "$(here plan-recovery/snapshots/newer.db)" 5000
   applied "${prepare}" "${fenced[@]}"
-  assert_line --regexp 'Data loss: .*revision 4321 .*log entries here: 3'
+  assert_line --regexp 'At risk: .*revision 4321 .*log entries here: 3'
   assert_line --regexp 'WARNING: .*newer.db has a higher revision \(5000\)'
 }
 

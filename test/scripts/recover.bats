@@ -7,9 +7,14 @@ load case
   record_changes
   recovered host-1 'Next: 05-reattach-on-host-2.sh. Log in to host-2 (192.168.104.2) and run: bash recover.sh' "${fenced[@]}"
   assert [ "$(grep -vc 'Waiting for' <<<"${output}")" -le 35 ]
+  refute_output --partial 'Done. Next'
+  assert_line --partial 'Done: restored quorum'
+  assert_line --partial 'Databases: not verified'
   recovered host-2 'Log in to host-3 (192.168.104.3)'
   recovered host-3 'Next: 07-verify-on-host-1.sh. Log in to host-1'
   recovered host-1 'The recovery is finished'
+  assert_line --partial 'Cluster: the API is up; 3 of 3 servers are voting members'
+  assert_line --regexp 'Databases: (none|.* ok)$'
   assert_voters host-1 host-2 host-3
   assert_usual_changes
   clear_journal

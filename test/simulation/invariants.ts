@@ -127,7 +127,7 @@ function readWrites(): readonly Write[] {
 export function findReportedLosses(commandLine: string, { output }: Result): readonly string[] {
   const revisionIn = (pattern: RegExp) => Number(pattern.exec(output)?.[1] ?? Infinity);
   const backup = revisionIn(/^Data loss: every .* after revision (\d+)/mu);
-  const salvaged = revisionIn(/^Data loss: any change after revision (\d+)/mu);
+  const salvaged = revisionIn(/^At risk: any change after revision (\d+)/mu);
   const isLost = (host: string) =>
     readHost(host, 'state') !== 'alive' || readHost(host, 'power') === 'off';
   return readWrites()

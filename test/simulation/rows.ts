@@ -12,7 +12,7 @@ export interface Ledger {
   readonly unsent: string;
   wasHeld: boolean;
   hasForcedPromotion: boolean;
-  /** The hosts whose instances a "Data loss:" line has named. */
+  /** The hosts whose instances a "Data loss:" or "At risk:" line has named. */
   readonly namedHosts: Set<string>;
 }
 
@@ -55,7 +55,7 @@ export function openLedger({ hosts, firstHost, rejoin }: Scenario): Ledger {
 export function updateLedger(ledger: Ledger, commandLine: string, { output }: Result): void {
   ledger.wasHeld ||= /^Holding /mu.test(output);
   ledger.hasForcedPromotion ||= commandLine.includes('--promote');
-  for (const [line] of output.matchAll(/^Data loss: Commits .*/gmu)) {
+  for (const [line] of output.matchAll(/^(?:Data loss: Commits|At risk: any commit) .*/gmu)) {
     for (const [, host = ''] of line.matchAll(/app-\S+ on ([\w-]+)/gu)) ledger.namedHosts.add(host);
   }
 }

@@ -82,7 +82,8 @@ export function getScriptConstants(script: Script, view: ScriptView): Constants 
     PREPARE_SCRIPT: view.prepare,
     PREVIOUS_SCRIPT: view.after,
     UNDO_SCRIPT: view.undo,
-    NEXT: script.next,
+    // The plan's own text is part of its digest, and dates from when writes had to be paused.
+    NEXT: script.next.replace(/^resume writes, and /u, ''),
     REJOIN_ADVICE:
       subject.id === recovery.id || script.role === 'remove'
         ? `restore the credentials of ${host.id} from a backup archive`

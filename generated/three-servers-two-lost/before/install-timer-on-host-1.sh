@@ -50,7 +50,7 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" GUIDED="${GUIDED:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -289,6 +289,15 @@ debug() {
   local text="$1"
   if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
   log "${text}"
+}
+
+# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+is_guided() { [[ -n "${GUIDED:-}" ]]; }
+
+# Shows what recover.sh would say in its summary, unless it is there to say it.
+advise() {
+  local text="$1"
+  if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
@@ -786,7 +795,7 @@ require_responding() {
   if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
 }
 
-# ==== 14. Backup ======================================================================================================
+# ==== 15. Backup ======================================================================================================
 # Before an incident: takes backups of the Control Plane's state, copies them off the host, and rehearses a recovery.
 #
 # Sets: ETCDCTL_ENDPOINTS
@@ -1166,7 +1175,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  info "Done. Next: ${NEXT}"
+  advise "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail

@@ -32,7 +32,7 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" GUIDED="${GUIDED:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -334,9 +334,29 @@ debug() {
   log "${text}"
 }
 
+# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
 warn() {
   local text="$1"
-  info "WARNING: ${text}"
+  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
+    debug "WARNING: ${text}"
+  else
+    info "WARNING: ${text}"
+    add_to_summary "WARNING: ${text}"
+  fi
+}
+
+# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+is_guided() { [[ -n "${GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Shows what recover.sh would say in its summary, unless it is there to say it.
+advise() {
+  local text="$1"
+  if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
@@ -2375,7 +2395,7 @@ jq_list_repositories() {
     | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' "$@"
 }
 
-# ==== 14. Backup ======================================================================================================
+# ==== 15. Backup ======================================================================================================
 # Before an incident: takes backups of the Control Plane's state, copies them off the host, and rehearses a recovery.
 #
 # Sets: BACKUP_FILE, BACKUP_REVISION, CREDENTIALS_DIR, ETCDCTL_ENDPOINTS, EXIT_HOOKS, LIVE_KEYS, LIVE_REVISION,
@@ -2695,8 +2715,9 @@ get_backup_age() {
       echo unknown
       return
     fi
-    finished=$(jq -r --arg asked "${asked}" '[.tasks[]? | select(.type == "node_backup" and .status == "completed"
-      and .node_name != $asked).completed_at] | max // empty' <<<"${tasks}")
+    finished=$(jq -r --arg asked "${database}-${asked}-" '[.tasks[]? | select(.type == "node_backup"
+      and .status == "completed" and (.instance_id // "" | startswith($asked) | not)).completed_at] | max // empty' \
+      <<<"${tasks}")
     if [[ -n "${finished}" ]]; then finished=$(date -d "${finished}" +%s); fi
   fi
   now=$(date +%s)
@@ -3251,7 +3272,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  info "Done. Next: ${NEXT}"
+  advise "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail

@@ -35,7 +35,7 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" GUIDED="${GUIDED:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -284,9 +284,29 @@ debug() {
   log "${text}"
 }
 
+# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
 warn() {
   local text="$1"
-  info "WARNING: ${text}"
+  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
+    debug "WARNING: ${text}"
+  else
+    info "WARNING: ${text}"
+    add_to_summary "WARNING: ${text}"
+  fi
+}
+
+# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+is_guided() { [[ -n "${GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Shows what recover.sh would say in its summary, unless it is there to say it.
+advise() {
+  local text="$1"
+  if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
@@ -1341,7 +1361,7 @@ ask_instance() {
 can_query_database() { true; }
 
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# network, so psql runs there with an instance's certificate, as Spock does.
+# network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection containers
@@ -1356,7 +1376,7 @@ query_instance() {
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
   if [[ -n "${containers}" ]]; then
-    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+    with_timeout "${query_seconds:-30}" 'docker' exec "${containers%%$'\n'*}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
@@ -1380,7 +1400,8 @@ run_beside_instance() (
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+  poll_until "$((DEADLINE_SWARM + ${query_seconds:-0}))" "the query on ${instance}" 'Complete|Failed|Rejected' \
+    probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
@@ -1558,7 +1579,7 @@ sql_node_profile() {
         SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
         FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
         WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
-          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake')),
+          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
       memberships AS (
         SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
@@ -1622,7 +1643,7 @@ jq_list_query_options() {
       .ContainerSpec.Image' "$@"
 }
 
-# ==== 14. Backup ======================================================================================================
+# ==== 15. Backup ======================================================================================================
 # Before an incident: takes backups of the Control Plane's state, copies them off the host, and rehearses a recovery.
 #
 # Sets: BACKUP_FILE, ETCDCTL_ENDPOINTS, EXIT_HOOKS, MISSING, STAGING_DIR
@@ -2276,7 +2297,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  info "Done. Next: ${NEXT}"
+  advise "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail

@@ -16,7 +16,7 @@
 #   --retire HOST,HOST   no machine will replace these hosts
 #   --reattach HOST,HOST   only the etcd data of these servers is bad: drop their membership, and keep their databases
 #   --quorum-intact   the cluster has kept its quorum, so phases 1 to 4 have not run
-#   --accept-divergence DB,DB   continue although the surviving nodes of these databases may hold different rows
+#   --accept-divergence DB,DB   do not repair the rows in which the surviving nodes of these databases differ
 #   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
 #   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
@@ -36,6 +36,7 @@
 #   preflight:
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  @run_comparison:12
 #   announce:  [rarely, if the cluster has kept its quorum]
 #       etcdctl put plan-recovery ...  @announce_replacement:7
 #   drop_membership:  [rarely, if --reattach is given]
@@ -48,13 +49,25 @@
 #     ! docker service rm <service>  (each one of $database)  @remove_database_services:5
 #     ! etcdctl put <key root>/resource_state/$database  (bypasses the API, to drop the lost instances)  @forget_instance_resources:10
 #     ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true  @delete_database_entry:4
+#       etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]  @drop_hold:8
+#       etcdctl del plan-recovery/holds/<node>  @forget_hold:3
 #   remove_database_hosts:
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
-#     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  @remove_database_hosts:15
+#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  @run_comparison:12
+#       etcdctl del --prefix plan-recovery/losses/<database>/  [if a replica has been promoted]  @forget_losses:7
+#     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a surviving node has missed commits]  @repair_rows:6
+#       docker service rm plan-recovery-query-$database  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  @get_disk_usage:7
+#       docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  @remove_database_hosts:14
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @release_database:19
 #       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
+#       etcdctl del /patroni/<node>/leader  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
+#       etcdctl del plan-recovery/holds/<node>  [if a dropped node had replicas]  @forget_hold:3
 #   revoke_removed_logins:
 #     ! etcdctl user delete instance-<instance>  @revoke_logins:7
 #   retire_service:
@@ -72,7 +85,7 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" GUIDED="${GUIDED:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -389,9 +402,29 @@ debug() {
   log "${text}"
 }
 
+# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
 warn() {
   local text="$1"
-  info "WARNING: ${text}"
+  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
+    debug "WARNING: ${text}"
+  else
+    info "WARNING: ${text}"
+    add_to_summary "WARNING: ${text}"
+  fi
+}
+
+# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+is_guided() { [[ -n "${GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Shows what recover.sh would say in its summary, unless it is there to say it.
+advise() {
+  local text="$1"
+  if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
@@ -401,6 +434,20 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
+}
+
+# == sql.sh
+
+# Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
+fill_sql() {
+  local sql variable value quote="'"
+  IFS= read -rd '' sql || true
+  for variable in "$@"; do
+    value="${variable#*=}"
+    value="${value//"${quote}"/"${quote}${quote}"}"
+    sql="${sql//":${quote}${variable%%=*}${quote}"/"${quote}${value}${quote}"}"
+  done
+  printf '%s' "${sql}"
 }
 
 # == sudo.sh
@@ -690,10 +737,11 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+# Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
 learn_new_addresses() {
+  local host_entries="$1"
   local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${host_entries}")
   while read -r host state addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
@@ -794,7 +842,7 @@ require_hairpin() {
 # Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HOST_ENTRIES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
+# Sets: HOST_ENTRIES, KEY_ROOT, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
 
 # == api.sh
 
@@ -844,7 +892,7 @@ load_host_entries() {
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-  learn_new_addresses
+  learn_new_addresses "${HOST_ENTRIES}"
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
@@ -895,6 +943,11 @@ get_key_root() {
     key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Sets KEY_ROOT, which saves a login for each later read.
+load_key_root() {
+  KEY_ROOT=$(retry_once get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
@@ -1318,7 +1371,7 @@ set_marker() {
 }
 
 exit_already_done() {
-  info "Already done. Next: ${NEXT}"
+  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
@@ -1455,7 +1508,7 @@ record_pins() {
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
 #
-# Sets: DATABASES, KEY_ROOT, LAST_STATE
+# Sets: DATABASES, LAST_STATE
 # State in $RUN_DIR: failed-before
 # State in plan-recovery/, on disk or in etcd: removed
 
@@ -1501,6 +1554,7 @@ get_database_tasks() {
 # Prints what earlier scripts recorded about a database, or an empty record:
 #   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor.
 #                   One that is_postponed is back, and gets the rest of what it had when the new nodes are opened
+#   size            the bytes of the largest surviving instance at the removal
 #   copied          the nodes that these scripts have added, and not yet completed and verified
 #   closed          the nodes that reject clients, until the update that opens them has succeeded
 #   voters          the etcd members at the last update, which are the only ones in patroni.yaml
@@ -1540,7 +1594,7 @@ load_databases() {
   ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   mapfile -t DATABASES < <(printf '%s' "${ids}")
   load_host_entries
-  KEY_ROOT=$(get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+  load_key_root
   for database in "${DATABASES[@]}"; do load_database "${database}"; done
 }
 
@@ -1701,6 +1755,30 @@ record_database_state() {
   run mv -T -- "${file}.new" "${file}"
 }
 
+# == baseline.sh
+# Compares the nodes of a database with what they were. Replication sets and sequences belong to each node, and are lost
+# with its disk, so every backup records them in etcd as the database's baseline.
+
+# Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
+get_profiles() {
+  local database="$1" database_file="$2"
+  local name instances instance sql database_resources
+  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
+  database_resources=$(get_database_resources "${database}") || return
+  name=$(jq -r .spec.database_name "${database_file}")
+  instances=$(jq -r '.instances[]?.id' "${database_file}")
+  sql=$(sql_node_profile)
+  ( # so that it waits for no other job
+    for instance in ${instances}; do
+      ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/profile.${instance}" &
+    done
+    wait
+  )
+  for instance in ${instances}; do
+    jq -c --arg instance "${instance}" 'values | {(.node): (. + {$instance})}' "${SCRATCH}/profile.${instance}"
+  done | jq -sc 'add // {}'
+}
+
 # == patroni.sh
 # Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
 
@@ -1719,6 +1797,21 @@ get_keys_below() {
 
 get_hold_name() { echo plan-recovery-hold; }
 
+# == postgres.sh
+# Asks a Postgres instance what it holds.
+
+# Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
+ask_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local answer error_file="${SCRATCH}/error.${instance}"
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
+    && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
+    return 0
+  fi
+  debug "could not query ${instance}: $(<"${error_file}")"
+  echo null
+}
+
 # == swarm/database-instances.sh
 # Finds and queries the Postgres instances of a Swarm cluster.
 
@@ -1731,7 +1824,7 @@ remove_database_services() {
 }
 
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# network, so psql runs there with an instance's certificate, as Spock does.
+# network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection containers
@@ -1746,7 +1839,7 @@ query_instance() {
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
   if [[ -n "${containers}" ]]; then
-    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+    with_timeout "${query_seconds:-30}" 'docker' exec "${containers%%$'\n'*}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
@@ -1770,7 +1863,8 @@ run_beside_instance() (
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+  poll_until "$((DEADLINE_SWARM + ${query_seconds:-0}))" "the query on ${instance}" 'Complete|Failed|Rejected' \
+    probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
@@ -1855,6 +1949,84 @@ jq_list_unhealthy_hosts() {
     | unique | join(",")' "$@"
 }
 
+# == node-profile.sql
+
+# What a Spock node keeps for itself, so that no other node can be relied on to have the same. A replica returns nothing.
+#   system          identifies its Postgres cluster. A copied node has a new one, and a restored node keeps it
+#   source          the node that it was copied from, if that is still subscribed to
+#   sets            {SET: [insert, update, delete, truncate]}
+#   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
+#   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
+#   views           [{name, is_populated}] of the materialized views, in the order of their creation
+sql_node_profile() {
+  cat <<'SQL'
+    DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
+    BEGIN
+      -- pg_sequences does not show where a sequence will begin that has not been used yet.
+      FOR sequence IN
+        SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery()
+      LOOP
+        EXECUTE format('SELECT to_jsonb(s) FROM (SELECT tableoid AS id, * FROM %s) s', sequence) INTO state;
+        states := states || state;
+      END LOOP;
+      PERFORM set_config('plan.sequences', to_jsonb(states)::text, false);
+    END $$;
+    WITH relations AS (
+        SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
+        FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+        WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
+          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
+      memberships AS (
+        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+          'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) GROUP BY 1),
+      consumers AS (
+        SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
+        FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
+        UNION ALL
+        SELECT objid, refobjid, refobjsubid, '' FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'),
+      sequences AS (
+        SELECT DISTINCT ON (s.oid) s.name, expression, jsonb_build_object(
+          'definition', format('INCREMENT %s MINVALUE %s MAXVALUE %s START %s', seqincrement, seqmin, seqmax, seqstart),
+          'increment', seqincrement::text, 'next', (last_value + seqincrement * is_called::int)::text,
+          'is_called', is_called, 'table', t.name, 'column', quote_ident(attname),
+          'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p') AS entry
+        FROM jsonb_to_recordset(current_setting('plan.sequences')::jsonb)
+          AS (id oid, last_value numeric, is_called boolean)
+        JOIN pg_sequence ON seqrelid = id
+        JOIN relations s ON s.oid = id
+        LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition
+          JOIN pg_attribute ON attrelid = relation AND attnum = number
+            AND atttypid = ANY ('{int2,int4,int8,numeric}'::regtype[])) ON sequence = s.oid
+        ORDER BY s.oid, t.oid),
+      subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
+      copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)
+    SELECT jsonb_build_object(
+      'node', (SELECT node_name FROM spock.local_node JOIN spock.node USING (node_id)),
+      'system', (SELECT system_identifier::text FROM pg_control_system()),
+      'source', (SELECT min(node_name::text) FROM copies WHERE sync_kind = 'f'),
+      'sets', (SELECT jsonb_object_agg(set_name,
+        ARRAY[replicate_insert, replicate_update, replicate_delete, replicate_truncate]) FROM spock.replication_set),
+      'tables', (SELECT coalesce(jsonb_object_agg(name, coalesce(sets, '[]')), '{}')
+        FROM relations LEFT JOIN memberships USING (oid) WHERE relkind IN ('r', 'p')),
+      'parents', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relkind = 'p'),
+      'partitions', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relispartition),
+      'subscriptions', (SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object('name', sub_name,
+        'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
+      'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
+        WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+      'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+      'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
+        WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
+      'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
+        WHERE relkind = 'm' ORDER BY oid),
+      'extensions', ARRAY(SELECT quote_ident(extname) FROM pg_extension),
+      'has_large_objects', EXISTS (SELECT FROM pg_largeobject_metadata))
+    WHERE NOT pg_is_in_recovery()
+SQL
+}
+
 # == progress.sql
 
 # What a node has received from each provider, as {PROVIDER: {...}}:
@@ -1864,7 +2036,7 @@ jq_list_unhealthy_hosts() {
 #   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
 #   committed_at   the last commit according to spock.progress, which can miss the final second
 #   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
-#   received_until the same, or else a time by which it has received everything
+#   received_until, received_at_least   the same, or else an upper and a lower bound for it
 sql_progress() {
   cat <<'SQL'
     WITH applied AS (
@@ -1877,6 +2049,8 @@ sql_progress() {
       'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
       'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
       'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
+      'received_at_least', coalesce(extract(epoch FROM coalesce(a.at,
+        greatest(p.remote_commit_ts, pg_xact_commit_timestamp(s.xmin)))), 0)::text,
       'received_until', coalesce(extract(epoch FROM coalesce(a.at,
         greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
     FROM spock.subscription s
@@ -1900,13 +2074,562 @@ jq_list_query_options() {
       .ContainerSpec.Image' "$@"
 }
 
-# ==== 12. Replacement =================================================================================================
+# ==== 11. Rows ========================================================================================================
+# Compares the rows of a database's nodes while applications write, and copies what a node has missed. Spock keeps the origin
+# and commit time of every row, so a difference is repaired only if a known loss explains it. Any other is reported.
+#
+# State in plan-recovery/, on disk or in etcd: losses, repairs
+
+# == rows.sh
+# Runs the comparison. It is one session on a primary, which reads from all nodes, so no row passes through this script.
+#
+# A loss says which commits a node has missed. Its times are those of the origin's clock, in seconds:
+#   {node, origin, after, before}    those of the origin between two times
+#   {node, origin, after, reached}   those after a time, up to the furthest that any node has reached
+#   {node}                           any, because it is a new copy
+
+# Prints the result of sql_report_differences for these nodes (a JSON array), or null if they could not be compared.
+compare_rows() {
+  local database="$1" nodes="$2" losses="$3"
+  run_comparison "${database}" "${nodes}" "${losses}" ''
+}
+
+# Like compare_rows, but first repairs what the losses explain. Those that a promotion has recorded are then forgotten.
+repair_rows() {
+  local database="$1" nodes="$2" losses="$3"
+  local sql result repaired skipped
+  sql=$(sql_repair_differences)
+  # Irreversible: psql INSERT ... UPDATE ... DELETE ... (the changes that a node has missed; keeps the rows that they replace)
+  result=$(run_comparison "${database}" "${nodes}" "${losses}" "${sql}")
+  echo "${result}"
+  repaired=$(describe_comparison repaired <<<"${result}")
+  if [[ -n "${repaired}" ]]; then info "Repaired the rows of database ${database} on ${repaired}"; fi
+  skipped=$(describe_comparison skipped <<<"${result}")
+  # Rarely: the nodes do not replicate a table alike
+  if [[ -n "${skipped}" ]]; then add_repair_note "${database}" "${skipped}"; fi
+  if jq -e '.pending == [] and (.is_partial | not)' <<<"${result}" >/dev/null; then forget_losses "${database}"; fi
+}
+
+run_comparison() {
+  local database="$1" nodes="$2" losses="$3" repair_sql="$4"
+  local database_file="${SCRATCH}/compared-${database}.json" response_file="${SCRATCH}/rows-${database}"
+  local name instance sql
+  if ! get_database "${database}" >"${database_file}" \
+    || ! instance=$(get_profiles "${database}" "${database_file}" | jq -er 'first(.[]).instance') \
+    || ! losses=$(get_losses "${database}" | jq -c --argjson more "${losses}" '. + $more'); then
+    echo null
+    return
+  fi
+  name=$(jq -r .spec.database_name "${database_file}")
+  # Change: psql CREATE TEMP TABLE ... (compares the rows of all nodes, even in a dry run)
+  sql=$(
+    sql_connect_nodes nodes="${nodes}" patience="${DEADLINE_FRESH}"
+    sql_describe_tables
+    sql_describe_losses losses="${losses}"
+    sql_find_differences
+    echo "${repair_sql}"
+    sql_report_differences
+  )
+  if query_seconds=86400 query_instance "${database}" "${instance}" "${name}" "${sql}" \
+    2>&1 >"${response_file}" </dev/null | report_comparison_progress "${database}"; then
+    tail -n 1 -- "${response_file}"
+  else
+    echo null
+  fi
+}
+
+# Only the first line of an error is kept, because its details may quote a row.
+report_comparison_progress() {
+  local database="$1"
+  local level text
+  while read -r level text; do
+    case "${level}" in
+      INFO:) info "Comparing the rows of database ${database}: ${text}" ;;
+      ERROR: | FATAL: | psql:) warn "could not compare the rows of database ${database}: ${text}" ;;
+      *) ;;
+    esac
+  done
+}
+
+# Reads a result, and prints one of the sentences of jq_describe_comparison, or nothing.
+describe_comparison() {
+  local part="$1"
+  jq_describe_comparison | jq -r --arg part "${part}" '.[$part] // empty'
+}
+
+get_losses() {
+  local database="$1"
+  get_keys_below "plan-recovery/losses/${database}/" | jq -c '[.[]]'
+}
+
+forget_losses() {
+  local database="$1"
+  local losses
+  losses=$(get_losses "${database}")
+  if [[ "${losses}" == '[]' ]]; then return 0; fi
+  # When: a replica has been promoted
+  # Change: etcdctl del --prefix plan-recovery/losses/<database>/
+  run etcdctl_timed del --prefix "plan-recovery/losses/${database}/"
+}
+
+# For what no comparison can show. Verification repeats the note until the operator deletes its file.
+add_repair_note() {
+  local database="$1" note="$2"
+  run mkdir -p -- plan-recovery/repairs
+  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
+}
+
+# == connect-nodes.sql
+
+# Connects this session to the primary of each of these nodes, as Spock does, and defines `ask` and `catch_up`. It calls
+# the library of dblink without creating the extension, so everything ends with the session.
+# Writes: temporary tables, and a sync event on each node
+sql_connect_nodes() {
+  fill_sql "$@" <<'SQL'
+    SET TRANSACTION READ WRITE;
+    SET spock.enable_ddl_replication = off;
+    SET client_min_messages = error;
+    SET search_path = pg_catalog;
+    SET statement_timeout = '1 d';
+    SET jit = off;
+    SET plan.patience = :'patience';
+    CREATE FUNCTION pg_temp.connect(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_connect';
+    CREATE FUNCTION pg_temp.send(text, text) RETURNS int STRICT LANGUAGE c AS 'dblink', 'dblink_send_query';
+    CREATE FUNCTION pg_temp.receive(text) RETURNS SETOF record STRICT LANGUAGE c AS 'dblink', 'dblink_get_result';
+    CREATE FUNCTION pg_temp.execute(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_exec';
+
+    CREATE TEMP TABLE nodes AS
+    SELECT name, node_id AS id,
+      (SELECT if_dsn FROM spock.node_interface WHERE if_nodeid = node_id ORDER BY if_name <> node_name LIMIT 1) AS dsn
+    FROM jsonb_array_elements_text(:'nodes') AS names (name) LEFT JOIN spock.node ON node_name = name;
+
+    DO $$ DECLARE node record;
+    BEGIN
+      FOR node IN TABLE nodes LOOP
+        IF node.dsn IS NULL THEN RAISE 'Spock has no connection to node %', node.name; END IF;
+        PERFORM pg_temp.connect(node.name, node.dsn || ' tcp_user_timeout=10000 keepalives_idle=10 keepalives_interval=3');
+        -- Every node has to write a value as the same text.
+        PERFORM pg_temp.execute(node.name, $sql$
+          SET search_path = pg_catalog; SET standard_conforming_strings = on; SET bytea_output = hex;
+          SET TimeZone = UTC; SET DateStyle = ISO; SET IntervalStyle = postgres;
+          SET extra_float_digits = 3; SET lc_monetary = 'C'; SET jit = off;
+          SET statement_timeout = '1 d'; SET idle_session_timeout = 0; SET lock_timeout = '1 min' $sql$);
+      END LOOP;
+    END $$;
+
+    -- Runs a query on all nodes at once. Its rows are JSON.
+    CREATE FUNCTION pg_temp.ask(query text) RETURNS TABLE (node text, answer jsonb) LANGUAGE plpgsql AS $$
+    BEGIN
+      PERFORM pg_temp.send(name, format('SELECT to_jsonb(answer) FROM (%s) AS answer', query)) FROM nodes;
+      RETURN QUERY SELECT name, line FROM nodes, pg_temp.receive(name) AS (line jsonb);
+      PERFORM FROM nodes, pg_temp.receive(name) AS (line jsonb); -- the end of the results
+    END $$;
+
+    -- Returns once every node has applied all that the others have committed so far.
+    CREATE FUNCTION pg_temp.catch_up() RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE events jsonb; behind text; deadline timestamptz;
+    BEGIN
+      deadline := clock_timestamp() + current_setting('plan.patience')::int * interval '1 s';
+      SELECT jsonb_object_agg(node, answer->'lsn') INTO events FROM pg_temp.ask('SELECT spock.sync_event() AS lsn');
+      LOOP
+        SELECT format('%s does not catch up with %s', node, answer->>'provider') INTO behind FROM pg_temp.ask($sql$
+          SELECT node_name AS provider, coalesce(remote_lsn, '0/0') AS lsn
+          FROM spock.subscription JOIN spock.node ON node_id = sub_origin
+          LEFT JOIN pg_replication_origin_status ON external_id = sub_slot_name $sql$)
+        WHERE (answer->>'lsn')::pg_lsn < (events->>(answer->>'provider'))::pg_lsn;
+        EXIT WHEN behind IS NULL;
+        IF clock_timestamp() > deadline THEN RAISE '%', behind; END IF;
+        PERFORM pg_sleep(0.05);
+      END LOOP;
+    END $$;
+SQL
+}
+
+# == describe-comparison.jq
+
+# Reads the result of report-differences.sql or null, and prints it in sentences: {repaired, differing, skipped}, each maybe null.
+jq_describe_comparison() {
+  jq '
+    def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
+    def rows: "\(.) \(if . == 1 then "row" else "rows" end)";
+    def count_changes: sort_by(.action as $action | ["insert", "update", "delete"] | index($action))
+      | map("\(.rows) \(.action)\(if .rows == 1 then "" else "s" end)") | join(", ");
+
+    if . == null then {differing: "the rows of the nodes could not be compared"} else {
+      repaired: ([.repaired | group_by(.node)[] | "\(.[0].node) (\(count_changes))"]
+        | if . == [] then null else join(" and ") end),
+      differing: (if .differing == {} then null else
+        "the nodes differ in \(if .is_partial then "more than " else "" end)\([.differing[]] | add | rows) of "
+        + (.differing | keys | list) + (if .errors == [] then "" else " (\(.errors | list))" end) end),
+      skipped: (if .skipped == [] then null else
+        "rows may be missing from \(.skipped | list), which could not be compared" end)
+    } end' "$@"
+}
+
+# == describe-losses.sql
+
+# Takes the losses that rows.sh describes, and defines what they explain. The transactions that Spock has discarded,
+# for example because they updated a missing row, count as lost too.
+# Writes: temporary tables
+sql_describe_losses() {
+  fill_sql "$@" <<'SQL'
+    CREATE TEMP TABLE losses AS
+    SELECT node, origin IS NULL AS is_copy, node_id AS origin_id, to_timestamp(after) AS after,
+      to_timestamp(coalesce(before, max(reached) OVER (PARTITION BY origin))) AS before
+    FROM jsonb_to_recordset(:'losses') AS (node text, origin text, after float8, before float8, reached float8)
+    LEFT JOIN spock.node ON node_name = origin;
+    DELETE FROM losses WHERE after >= before;
+
+    CREATE TEMP TABLE discarded (node text, origin_id oid, at timestamptz, deleted_from text);
+    CREATE INDEX ON discarded (node, at);
+    CREATE FUNCTION pg_temp.load_discarded() RETURNS void LANGUAGE sql AS $$
+      TRUNCATE discarded;
+      INSERT INTO discarded SELECT node, line.* FROM pg_temp.ask($sql$
+        SELECT DISTINCT remote_origin, remote_commit_ts, CASE operation WHEN 'DELETE'
+          THEN to_regclass(quote_ident(table_schema) || '.' || quote_ident(table_name))::text END AS deleted_from
+        FROM spock.exception_log $sql$),
+        jsonb_to_record(answer) AS line (remote_origin oid, remote_commit_ts timestamptz, deleted_from text) $$;
+
+    CREATE FUNCTION pg_temp.is_copy(node text) RETURNS boolean LANGUAGE sql AS $$
+      SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND is_copy) $$;
+
+    CREATE FUNCTION pg_temp.has_missed(node text, origin_id oid, at timestamptz) RETURNS boolean LANGUAGE sql AS $$
+      SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND (is_copy OR origin_id = $2 AND $3 > after AND $3 <= before))
+        OR EXISTS (SELECT FROM discarded WHERE node = $1 AND origin_id = $2 AND at = $3) $$;
+
+    -- Whether a node has missed a transaction that may have deleted a row of this age. A copy's own rows came later.
+    CREATE FUNCTION pg_temp.may_have_missed_delete(node text, name text, at timestamptz, is_own boolean) RETURNS boolean
+    LANGUAGE sql AS $$
+      SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND CASE WHEN is_copy THEN NOT $4 ELSE before > $3 END)
+        OR EXISTS (SELECT FROM discarded WHERE node = $1 AND deleted_from = $2 AND at > $3) $$;
+SQL
+}
+
+# == describe-tables.sql
+
+# Lists the tables that every node replicates to all the others in the same way, and as `skipped` those that only some do.
+#   keys, others   its columns. In a table without a key, all columns are keys. Without updates, the others may differ
+#   filter         what the row filters of all nodes let through
+#   has_deletes    a row that one node lacks must not exist on any other
+# Writes: temporary tables
+sql_describe_tables() {
+  cat <<'SQL'
+    CREATE TEMP TABLE descriptions AS SELECT answer->>'name' AS name, answer FROM pg_temp.ask($sql$
+      WITH members AS (
+          SELECT * FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
+          WHERE set_name::text IN (SELECT unnest(sub_replication_sets) FROM spock.subscription)),
+        tables AS (
+          SELECT set_reloid AS id, bool_or(replicate_update) AS has_updates, bool_or(replicate_delete) AS has_deletes,
+            CASE WHEN every(set_row_filter IS NOT NULL)
+              THEN string_agg(pg_get_expr(set_row_filter, set_reloid), ' OR ') END AS filter
+          FROM members GROUP BY 1 HAVING bool_or(replicate_insert))
+      SELECT id::text AS name, filter, greatest(reltuples, relpages * 20) AS size,
+        jsonb_build_object('has_updates', has_updates, 'has_deletes', has_deletes, 'has_key', indkey IS NOT NULL,
+          'keys', keys, 'others', coalesce(others, '{}')) AS shape
+      FROM tables JOIN pg_class ON oid = id AND relkind = 'r'
+      LEFT JOIN pg_index ON indrelid = id AND CASE relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END,
+      LATERAL (
+        SELECT array_agg(quote_ident(attname) ORDER BY attname) FILTER (WHERE is_key) AS keys,
+          array_agg(quote_ident(attname) ORDER BY attname) FILTER (WHERE NOT is_key) AS others
+        FROM pg_attribute, coalesce(attnum = ANY (indkey[:indnkeyatts - 1]), true) AS is_key
+        WHERE attrelid = id AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
+          AND EXISTS (SELECT FROM members WHERE set_reloid = id AND coalesce(attname = ANY (set_att_list), true))
+      ) AS columns
+      WHERE relnamespace::regnamespace::text NOT IN ('spock', 'plan_recovery') AND keys IS NOT NULL $sql$);
+
+    -- A filter sees only the key of a deleted row, so it may hold the delete back.
+    CREATE TEMP TABLE tables AS
+    SELECT name, keys, others, has_key, has_updates, coalesce(filter, 'true') AS filter,
+      has_deletes AND has_key AND filter IS NULL AS has_deletes, size
+    FROM (
+      SELECT name, answer->'shape' AS shape, max((answer->'size')::numeric) AS size,
+        string_agg(DISTINCT '(' || (answer->>'filter') || ')', ' AND ') AS filter
+      FROM descriptions GROUP BY 1, 2 HAVING count(*) = (SELECT count(*) FROM nodes)) AS alike,
+      jsonb_to_record(shape) AS (keys text[], others text[], has_key boolean, has_updates boolean, has_deletes boolean);
+    CREATE TEMP TABLE skipped AS SELECT name FROM descriptions EXCEPT SELECT name FROM tables;
+SQL
+}
+
+# == find-differences.sql
+
+# Defines `compare`, which fills `differences` with the rows that replication will not make equal.
+#
+# The nodes first compare checksums of buckets of about 100 rows. The rows of the buckets that differ are then read three
+# times, and the nodes catch up in between. A change that was merely on its way has arrived by then. So a row counts only
+# if it differs each time, and one node's version of it has not moved.
+# Writes: temporary tables
+sql_find_differences() {
+  cat <<'SQL'
+    CREATE TEMP TABLE readings (round int, node text, key text, copy bigint, hash text, others text, is_shared boolean,
+      origin_id oid, is_own boolean, is_replayed boolean, at timestamptz, address text);
+    CREATE INDEX ON readings USING hash (key);
+    CREATE TEMP TABLE differences (name text, key text, node text, action text, others text, at timestamptz,
+      address text);
+    CREATE TEMP TABLE repairs (node text, action text, rows bigint, error text);
+    CREATE TEMP TABLE inserted (name text, key text, node text);
+    CREATE INDEX ON inserted USING hash (key);
+
+    -- The SQL for the values of these columns as a list of literals.
+    CREATE FUNCTION pg_temp.list_values(columns text[]) RETURNS text LANGUAGE sql AS $$
+      SELECT format('array_to_string(ARRAY[%s]::text[], %L)', string_agg(format('quote_nullable(%s)', name), ', '), ', ')
+      FROM unnest(columns) AS name $$;
+
+    -- The query for a table's rows. Rows without a key are counted, which needs an end.
+    CREATE FUNCTION pg_temp.select_rows(t tables) RETURNS text LANGUAGE sql AS $$
+      SELECT format($sql$
+        SELECT *, abs(hashtext(key) %% %s) AS bucket, CASE WHEN %L THEN hashtextextended(others, 0) ELSE 0 END AS hash
+        FROM (SELECT %s AS key, %s AS others, coalesce(%s, false) AS is_shared, xmin AS xid, ctid AS tid
+          FROM ONLY %s WHERE %L OR coalesce(pg_xact_commit_timestamp(xmin) <= %L, true)) AS rows $sql$,
+        (t.size / 100 + 1)::int, t.has_updates, pg_temp.list_values(t.keys), pg_temp.list_values(t.others), t.filter,
+        t.name, t.has_key, current_setting('plan.cutoff')) $$;
+
+    -- Reads the rows that meet a condition, and returns the keys on which the nodes differ. Identical rows are numbered.
+    -- Those that a node has applied twice, or that another has missed, come last.
+    CREATE FUNCTION pg_temp.read_rows(t tables, number int, condition text) RETURNS text[] LANGUAGE sql AS $$
+      WITH rows AS (
+        SELECT node, line.*, CASE roident WHEN 0 THEN id ELSE roident END AS origin_id,
+          xid <> min(xid) OVER (PARTITION BY node, key, at) AS is_replayed
+        FROM pg_temp.ask(format($sql$
+          SELECT key, hash, CASE WHEN %L THEN others END AS others, is_shared, xid, tid, roident,
+            coalesce(timestamp, '2000-01-02') AS at
+          FROM (%s) AS rows, pg_xact_commit_timestamp_origin(xid) WHERE %s $sql$,
+          number = 3, pg_temp.select_rows(t), condition)) JOIN nodes ON name = node,
+        jsonb_to_record(answer) AS line (key text, hash text, others text, is_shared boolean, xid bigint, tid text,
+          roident oid, at timestamptz))
+      INSERT INTO readings
+      SELECT number, node, key, row_number() OVER copies, hash, others, is_shared, origin_id, roident = 0, is_replayed,
+        at, format('ctid = %L AND xmin = %L', tid, xid)
+      FROM rows WINDOW copies AS (PARTITION BY node, key ORDER BY is_replayed, NOT t.has_key AND EXISTS (
+        SELECT FROM nodes WHERE NOT pg_temp.is_copy(name) AND pg_temp.has_missed(name, origin_id, at)), at, tid);
+
+      SELECT array_agg(DISTINCT key) FROM (
+        SELECT key FROM readings WHERE round = number GROUP BY key, copy
+        HAVING every(is_shared) AND (count(*) < (SELECT count(*) FROM nodes) OR min(hash) <> max(hash))) AS keys $$;
+
+    -- Decides what each node has to do about these keys. A row has been deleted if a node lacks it without having
+    -- missed it. Otherwise its latest version counts, except that a copy has stamped its rows with the time of copying.
+    CREATE FUNCTION pg_temp.judge_rows(t tables, keys text[]) RETURNS void LANGUAGE sql AS $$
+      WITH latest AS (
+          SELECT DISTINCT ON (key, copy) * FROM readings WHERE round = 3 AND key IN (SELECT unnest(keys))
+          ORDER BY key, copy, pg_temp.is_copy(node), at DESC),
+        states AS (
+          SELECT name AS node, latest.key, latest.copy, latest.others, latest.at, own, own.hash IS NULL AS is_absent,
+            own.hash = latest.hash AS is_current,
+            ARRAY(SELECT r.address FROM readings r WHERE (r.node, r.key, r.copy) = (name, latest.key, latest.copy))
+              IN ('{}', ARRAY[own.address, own.address, own.address]) AS is_unmoved,
+            -- A delete may have overtaken the repair that has inserted the row.
+            EXISTS (SELECT FROM inserted i WHERE (i.name, i.key, i.node) = (t.name, latest.key, nodes.name))
+              AS is_inserted,
+            EXISTS (SELECT FROM readings r WHERE (r.node, r.key, r.copy) = (name, latest.key, 1)) AS has_first_copy,
+            EXISTS (SELECT FROM readings r WHERE (r.key, r.copy) = (latest.key, latest.copy)
+              AND (own.hash IS NULL OR r.at > own.at OR pg_temp.is_copy(name))
+              AND pg_temp.has_missed(name, r.origin_id, r.at)) AS has_missed
+          FROM latest CROSS JOIN nodes
+          LEFT JOIN readings own ON (own.round, own.node, own.key, own.copy) = (3, name, latest.key, latest.copy)),
+        verdicts AS (
+          SELECT *, bool_or(is_absent AND is_unmoved AND NOT has_missed) OVER row AS is_deleted,
+            every(is_absent OR is_inserted OR pg_temp.may_have_missed_delete(node, t.name, (own).at, (own).is_own))
+              OVER row AS is_delete_explained,
+            every(has_first_copy) OVER row AS is_surplus
+          FROM states WINDOW row AS (PARTITION BY key, copy))
+      INSERT INTO differences SELECT t.name, key, node, action, others, at, (own).address
+      FROM verdicts, LATERAL (SELECT CASE
+        WHEN is_deleted AND is_absent THEN NULL
+        WHEN is_deleted AND t.has_deletes THEN CASE WHEN is_delete_explained THEN 'delete' ELSE 'unexplained' END
+        -- Spock applies transactions twice if both ends have crashed, and so does a node that is copied under load.
+        WHEN is_deleted THEN CASE WHEN is_surplus AND ((own).is_replayed OR pg_temp.is_copy(node)) THEN 'delete' END
+        WHEN is_current OR NOT is_unmoved THEN NULL
+        WHEN has_missed THEN CASE WHEN is_absent THEN 'insert' ELSE 'update' END
+        WHEN t.has_deletes THEN 'unexplained' END AS action) AS decision
+      WHERE action IS NOT NULL $$;
+
+    -- It takes 20,000 buckets at a time, which limits the temporary files.
+    CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE buckets int[]; keys text[];
+    BEGIN
+      SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
+        SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format(
+          'SELECT bucket, sum(hashtextextended(key, hash)) FROM (%s) AS rows WHERE is_shared GROUP BY 1',
+          pg_temp.select_rows(t)))
+        GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
+      IF buckets IS NULL THEN RETURN; END IF;
+      IF cardinality(buckets) > 20000 AND t.has_deletes THEN
+        INSERT INTO differences (name, action) VALUES (t.name, 'more');
+      ELSIF cardinality(buckets) > 20000 THEN
+        INSERT INTO skipped VALUES (t.name); -- each node may have purged it at another time
+      END IF;
+
+      TRUNCATE readings;
+      keys := pg_temp.read_rows(t, 1, format('bucket = ANY (%L::int[])', buckets[:20000]));
+      FOR number IN 2..3 LOOP
+        IF keys IS NULL THEN RETURN; END IF;
+        PERFORM pg_temp.catch_up();
+        PERFORM pg_temp.load_discarded();
+        keys := pg_temp.read_rows(t, number, format('key = ANY (%L::text[])', keys));
+      END LOOP;
+      ANALYZE readings;
+      PERFORM pg_temp.judge_rows(t, keys);
+    END $$;
+
+    CREATE FUNCTION pg_temp.compare() RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE t tables; reported timestamptz := clock_timestamp();
+    BEGIN
+      TRUNCATE differences;
+      PERFORM set_config('plan.cutoff', to_jsonb(clock_timestamp()) #>> '{}', false);
+      PERFORM pg_temp.catch_up();
+      FOR t IN SELECT * FROM tables ORDER BY name LOOP
+        IF clock_timestamp() > reported + interval '20 s' THEN
+          RAISE INFO '%', t.name;
+          reported := clock_timestamp();
+        END IF;
+        PERFORM pg_temp.compare_table(t);
+      END LOOP;
+    END $$;
+
+    SELECT pg_temp.compare();
+SQL
+}
+
+# == repair-differences.sql
+
+# Repairs the explained differences and compares again, because Spock may have discarded more in the meantime.
+#
+# A row gets its original commit time, so that a later change still wins against it. It also gets an origin, so that Spock
+# does not replicate it. Triggers stay off, as they do for Spock. A row that has changed since it was read is left alone.
+# Writes: INSERT, UPDATE and DELETE on the nodes that have missed them, and the old rows to plan_recovery.replaced_rows
+sql_repair_differences() {
+  cat <<'SQL'
+    CREATE FUNCTION pg_temp.write_statement(d differences, t tables) RETURNS text LANGUAGE sql AS $$
+      SELECT CASE WHEN d.action <> 'insert' THEN format(
+          'INSERT INTO plan_recovery.replaced_rows SELECT now(), %L, to_jsonb(t.*) FROM ONLY %1$s AS t WHERE %s; ',
+          t.name, d.address) ELSE '' END
+        || CASE d.action
+          WHEN 'insert' THEN format('INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE VALUES (%s)',
+            t.name, array_to_string(t.keys || t.others, ', '), concat_ws(', ', d.key, nullif(d.others, '')))
+          WHEN 'update' THEN format('UPDATE ONLY %s SET (%s) = ROW(%s) WHERE %s',
+            t.name, array_to_string(t.others, ', '), d.others, d.address)
+          ELSE format('DELETE FROM ONLY %s WHERE %s', t.name, d.address) END $$;
+
+    -- The rows of one commit go into one transaction again. Deletes come first, because they may free a unique value.
+    CREATE FUNCTION pg_temp.repair_node(target text) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE batch record;
+    BEGIN
+      PERFORM pg_temp.execute(target, $sql$
+        SET spock.enable_ddl_replication = off; SET session_replication_role = replica;
+        DO $do$ BEGIN
+          IF pg_replication_origin_oid('plan_recovery') IS NULL THEN
+            PERFORM pg_replication_origin_create('plan_recovery');
+          END IF;
+          PERFORM pg_replication_origin_session_setup('plan_recovery');
+        END $do$ $sql$);
+      IF EXISTS (SELECT FROM differences WHERE node = target AND action IN ('update', 'delete')) THEN
+        PERFORM pg_temp.execute(target, 'CREATE SCHEMA IF NOT EXISTS plan_recovery;
+          CREATE TABLE IF NOT EXISTS plan_recovery.replaced_rows (at timestamptz, table_name text, old_row jsonb)');
+      END IF;
+      FOR batch IN
+        SELECT CASE WHEN action <> 'delete' THEN at END AS at, array_agg(action) AS actions,
+          string_agg(pg_temp.write_statement(d, t), '; ' ORDER BY action DESC) AS statements
+        FROM differences d JOIN tables t USING (name) WHERE node = target AND action IN ('insert', 'update', 'delete')
+        GROUP BY 1 ORDER BY 1 NULLS FIRST
+      LOOP
+        BEGIN
+          PERFORM pg_temp.execute(target, format('SELECT pg_replication_origin_xact_setup(%L, %L); %s',
+            '0/0', coalesce(batch.at, clock_timestamp()), batch.statements));
+          INSERT INTO repairs SELECT target, action, count(*) FROM unnest(batch.actions) AS action GROUP BY 2;
+        EXCEPTION WHEN OTHERS THEN
+          INSERT INTO repairs (node, error) VALUES (target, SQLERRM);
+        END;
+      END LOOP;
+      PERFORM pg_temp.execute(target, $sql$ DO $do$ BEGIN
+        PERFORM pg_replication_origin_session_reset();
+        PERFORM pg_replication_origin_drop('plan_recovery');
+      END $do$ $sql$);
+    END $$;
+
+    DO $$ DECLARE repaired bigint;
+    BEGIN
+      FOR round IN 1..10 LOOP
+        DELETE FROM repairs WHERE error IS NOT NULL;
+        repaired := count(*) FROM repairs;
+        PERFORM pg_temp.repair_node(name) FROM nodes
+        WHERE name IN (SELECT node FROM differences WHERE action IN ('insert', 'update', 'delete'));
+        INSERT INTO inserted SELECT name, key, node FROM differences WHERE action = 'insert';
+        EXIT WHEN repaired = count(action) FROM repairs;
+        PERFORM pg_temp.compare();
+      END LOOP;
+    END $$;
+SQL
+}
+
+# == report-differences.sql
+
+# Returns the result of a comparison:
+#   repaired, pending   [{node, action, rows}] that have been repaired, and that can be
+#   differing           {TABLE: ROWS} that still differ. If `is_partial`, there are more
+#   errors              why a repair has failed
+#   skipped             the tables that could not be compared, if a node may have missed changes to them
+sql_report_differences() {
+  cat <<'SQL'
+    SELECT jsonb_build_object(
+      'repaired', ARRAY(SELECT jsonb_build_object('node', node, 'action', action, 'rows', sum(rows))
+        FROM repairs WHERE error IS NULL GROUP BY node, action),
+      'pending', ARRAY(SELECT jsonb_build_object('node', node, 'action', action, 'rows', count(*))
+        FROM differences WHERE action IN ('insert', 'update', 'delete') GROUP BY node, action),
+      'differing', (SELECT coalesce(jsonb_object_agg(name, rows), '{}')
+        FROM (SELECT name, count(DISTINCT key) FILTER (WHERE action <> 'more') AS rows FROM differences GROUP BY 1) AS t),
+      'is_partial', EXISTS (SELECT FROM differences WHERE action = 'more'),
+      'errors', ARRAY(SELECT DISTINCT format('%s on %s', error, node) FROM repairs WHERE error IS NOT NULL),
+      'skipped', ARRAY(SELECT DISTINCT name FROM skipped WHERE EXISTS (SELECT FROM losses WHERE NOT is_copy) ORDER BY 1))
+SQL
+}
+
+# ==== 12. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
+# itself has shown which one has the most commits.
+#
+# State in plan-recovery/, on disk or in etcd: holds
+
+# == promotion-hold.sh
+# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+#
+# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
+# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
+# Ends the hold of a node that has a primary again, or no longer exists.
+drop_hold() {
+  local scope="$1"
+  local name leader
+  name=$(get_hold_name)
+  leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
+  # Rarely: a held node has been removed from its database
+  # Change: etcdctl del /patroni/<node>/leader
+  if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
+  forget_hold "${scope}"
+}
+
+# Ends the holds of these nodes of a database, which have just been removed.
+drop_holds() {
+  local database="$1" nodes="$2"
+  local node
+  for node in ${nodes//,/ }; do
+    if [[ -e "plan-recovery/holds/${database}:${node}" ]]; then drop_hold "${database}:${node}"; fi
+  done
+}
+
+forget_hold() {
+  local scope="$1"
+  # Change: etcdctl del plan-recovery/holds/<node>
+  run etcdctl_timed del "plan-recovery/holds/${scope}"
+  run rm -f -- "plan-recovery/holds/${scope}"
+}
+
+# ==== 13. Replacement =================================================================================================
 # Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
 # surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
 #
 # Sets: DELETIONS, ETCDCTL_ENDPOINTS, IS_UNANNOUNCED, JOBS, REMOVALS
 # State in $RUN_DIR: quorum-intact, specs, specs.new
-# State in plan-recovery/, on disk or in etcd: closed, repairs, restore, retired
+# State in plan-recovery/, on disk or in etcd: closed, restore, retired
 
 # == deletion.sh
 # Deletes a database that has lost every node. The API keeps its hosts until it is gone, but cannot delete it: that
@@ -1968,7 +2691,7 @@ describe_deletion() {
 
 delete_database() {
   local database="$1"
-  local directory hosts instances
+  local directory hosts instances nodes
   directory=$(get_database_directory "${database}")
   hosts=$(jq -r '[.spec.nodes[].host_ids[]] | join(",")' "${directory}/request.json")
   hosts=$(select_lost_hosts "${hosts}")
@@ -1983,6 +2706,8 @@ delete_database() {
   remove_database_services "${database}"
   forget_instance_resources "${database}"
   delete_database_entry "${database}"
+  nodes=$(jq -r '[.spec.nodes[].name] | join(",")' "${directory}/request.json")
+  drop_holds "${database}" "${nodes}"
   if ! is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
     info "To create ${database} again, with restore_config if it has backups, see its spec in ${DATA_DIR}/${RUN_DIR}/specs"
   fi
@@ -2020,6 +2745,22 @@ probe_database_state() {
   databases=$(get_databases) \
     && jq -r --arg id "${database}" 'map(select(.id == $id) | .state // "unknown")[0] // "absent"' <<<"${databases}" \
     || echo unknown
+}
+
+# == disk-space.sh
+# Checks that a copy will fit. A full disk stops Postgres, but these are estimates, so they only warn.
+
+# Prints the result of sql_disk_usage with the `id` of each primary that answers, as an array.
+get_disk_usage() {
+  local database="$1"
+  local directory instances instance sql
+  directory=$(get_database_directory "${database}")
+  instances=$(jq -r '.instances[]? | select(.postgres.role == "primary").id' "${directory}/database.json")
+  # Change: psql CREATE TEMP TABLE disk (for the output of df, even in a dry run)
+  sql=$(sql_disk_usage)
+  for instance in ${instances}; do
+    ask_instance "${database}" "${instance}" postgres "${sql}" | jq -c --arg id "${instance}" 'objects | .id = $id'
+  done | jq -sc .
 }
 
 # == intact-quorum.sh
@@ -2090,77 +2831,6 @@ show_closed_nodes() {
     run tee -- "plan-recovery/closed/${database}" <<<"${nodes}"
   elif [[ -e "plan-recovery/closed/${database}" ]]; then
     run rm -- "plan-recovery/closed/${database}"
-  fi
-}
-
-# == progress.sh
-# Finds out whether the surviving Spock nodes received the same transactions from a lost node. Spock does not
-# forward changes, so what only one survivor received never reaches the others.
-
-# Prints {node, progress} for each given node. The progress is null if the node could not be queried.
-get_survivor_progress() {
-  local database="$1" database_file="$2" nodes=("${@:3}")
-  local sql name node primary progress
-  sql=$(sql_progress)
-  name=$(jq -r .spec.database_name "${database_file}")
-  for node in "${nodes[@]}"; do
-    primary=$(jq -r --arg node "${node}" \
-      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
-    if [[ -z "${primary}" ]]; then
-      progress='null'
-    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" \
-      2>"${SCRATCH}/query-error"); then
-      warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
-      progress='null'
-    fi
-    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
-  done
-}
-
-# Prints ready if every node in the request has a primary on one of the request's hosts.
-probe_primaries() {
-  local database="$1" request_file="$2"
-  get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null \
-    || echo unknown
-}
-
-# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
-compare_survivors() {
-  local database="$1"
-  local directory lost_nodes
-  local -a survivors
-  directory=$(get_database_directory "${database}")
-  get_database "${database}" >"${directory}/status.json"
-  mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
-  lost_nodes=$(get_dropped_nodes "${directory}")
-
-  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
-    jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: []}'
-  else
-    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
-      | jq_compare_progress -sc --arg lost "${lost_nodes}"
-  fi >"${directory}/comparison.json"
-}
-
-# Reports every difference between survivors, and exits unless the operator has accepted all of them.
-require_equal_survivors() {
-  local databases=("$@")
-  local database directory findings finding unconfirmed='' affected=''
-  for database in "${databases[@]}"; do
-    directory=$(get_database_directory "${database}")
-    compare_survivors "${database}"
-    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
-    if [[ -z "${findings}" ]]; then continue; fi
-    while read -r finding; do
-      warn "database ${database}: ${finding}"
-    done <<<"${findings}"
-    affected+="${affected:+,}${database}"
-    is_listed "${database}" "${OPTIONS['--accept-divergence']:-}" || unconfirmed+="${unconfirmed:+, }${database}"
-  done
-  if [[ -n "${unconfirmed}" ]]; then
-    die 78 "the surviving nodes of ${unconfirmed} may hold different rows, and replication will not repair that" \
-      "bring the lost disk back if you can. Otherwise add --accept-divergence ${affected}, and afterwards copy the \
-missing rows from the most complete node with pgEdge ACE (table-diff, then table-repair)"
   fi
 }
 
@@ -2276,7 +2946,7 @@ plan_removals() {
   done
   require_consent_to_delete "${DELETIONS[@]}"
   for database in "${REMOVALS[@]}"; do wait_for_primaries "${database}"; done
-  require_equal_survivors "${REMOVALS[@]}"
+  require_comparable_survivors "${REMOVALS[@]}"
   REMOVALS+=("${promoting[@]}") # They go last, and their own jobs wait and compare.
 }
 
@@ -2360,12 +3030,13 @@ build_removal_request() {
 # Adds an entry to record.json for each host that is leaving.
 plan_removal_record() {
   local database="$1"
-  local directory hosts voters record
+  local directory hosts voters size record
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
   voters=$(get_voters)
   get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
-  record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg voters "${voters}" \
+  size=$(get_disk_usage "${database}" | jq 'map(.size) | max')
+  record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg voters "${voters}" --argjson size "${size}" \
     "${directory}"/{with-ports,database,comparison,record}.json)
   echo "${record}" >"${directory}/record.json"
 }
@@ -2408,21 +3079,23 @@ describe_removal() {
 
 remove_database_hosts() {
   local database="$1"
-  local directory hosts others findings
+  local directory hosts others nodes
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
   if [[ ! -e "${directory}/comparison.json" ]]; then
     wait_for_primaries "${database}"
-    require_equal_survivors "${database}"
+    require_comparable_survivors "${database}"
   fi
   others=$(select_lost_hosts "${hosts}")
   require_hosts_down "${others}"
-  findings=$(jq -r '.findings[]' "${directory}/comparison.json")
-  if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
+  converge_survivors "${database}"
   plan_removal_record "${database}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
   update_database "${database}" removal "remove_host=${hosts//,/'&remove_host='}"
   edit_removal_record "${database}" 'del(.update)'
+  nodes=$(get_dropped_nodes "${directory}")
+  # When: a dropped node had replicas
+  drop_holds "${database}" "${nodes}"
 }
 
 revoke_removed_logins() {
@@ -2447,13 +3120,6 @@ revoke_logins() {
       die 75 "could not delete the etcd user instance-${instance}" 'run this script again'
     fi
   done
-}
-
-# Verification repeats the note until the operator deletes its file.
-add_repair_note() {
-  local database="$1" note="$2"
-  run mkdir -p -- plan-recovery/repairs
-  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
 }
 
 # An update that finished between two runs has left its note, which would make a later removal look finished too.
@@ -2573,9 +3239,122 @@ request_restoration() {
   local request tasks order
   request=$(get_request_with_ports "${database}") || die_unreadable "${database}"
   tasks=$(get_database_tasks "${database}") || die_unreadable "${database}"
-  order=$(jq_order_restoration -nc <<<"${request} ${tasks}")
+  order=$(jq_order_restoration -nc --arg database "${database}" <<<"${request} ${tasks}")
   # Change: etcdctl put plan-recovery/restore/${database}
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
+}
+
+# == survivors.sh
+# Makes the surviving Spock nodes equal before a lost node is removed. Spock does not forward changes, so what only one
+# survivor has received would never reach the others.
+
+# Prints {node, progress} for each given node. The progress is null if the node could not be queried.
+get_survivor_progress() {
+  local database="$1" database_file="$2" nodes=("${@:3}")
+  local sql name node primary progress
+  sql=$(sql_progress)
+  name=$(jq -r .spec.database_name "${database_file}")
+  for node in "${nodes[@]}"; do
+    primary=$(jq -r --arg node "${node}" \
+      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
+    if [[ -z "${primary}" ]]; then
+      progress='null'
+    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" \
+      2>"${SCRATCH}/query-error"); then
+      warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
+      progress='null'
+    fi
+    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
+  done
+}
+
+# Prints ready if every node in the request has a primary on one of the request's hosts.
+probe_primaries() {
+  local database="$1" request_file="$2"
+  get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null \
+    || echo unknown
+}
+
+# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
+compare_survivors() {
+  local database="$1"
+  local directory lost_nodes is_repaired=true
+  local -a survivors
+  directory=$(get_database_directory "${database}")
+  get_database "${database}" >"${directory}/status.json"
+  mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
+  lost_nodes=$(get_dropped_nodes "${directory}")
+  if is_divergence_accepted "${database}"; then is_repaired=false; fi
+
+  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
+    jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: [], losses: []}'
+  else
+    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
+      | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson is_repaired "${is_repaired}"
+  fi >"${directory}/comparison.json"
+}
+
+# Reports every difference between survivors. Exits if one can neither be repaired nor has been accepted.
+require_comparable_survivors() {
+  local databases=("$@")
+  local database directory findings finding unknown=''
+  for database in "${databases[@]}"; do
+    directory=$(get_database_directory "${database}")
+    compare_survivors "${database}"
+    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    if [[ -z "${findings}" ]]; then continue; fi
+    while read -r finding; do info "Database ${database}: ${finding}"; done <<<"${findings}"
+    if is_divergence_accepted "${database}"; then
+      report_accepted_divergence "${database}"
+    elif jq -e '.losses == null' "${directory}/comparison.json" >/dev/null; then
+      unknown+="${unknown:+,}${database}"
+    else
+      info "Before the removal, each surviving node of ${database} gets the rows that it has missed"
+    fi
+  done
+  if [[ -n "${unknown}" ]]; then
+    die 78 "the surviving nodes of ${unknown//,/, } may hold different rows, and replication will not repair that" \
+      "start the nodes that do not answer, then run this script again. To go on regardless, add --accept-divergence ${unknown}"
+  fi
+}
+
+is_divergence_accepted() {
+  local database="$1"
+  is_listed "${database}" "${OPTIONS['--accept-divergence']:-}"
+}
+
+report_accepted_divergence() {
+  local database="$1"
+  local directory nodes losses difference
+  directory=$(get_database_directory "${database}")
+  nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
+  losses=$(jq -c '.losses // []' "${directory}/comparison.json")
+  difference=$(compare_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
+  if [[ -n "${difference}" ]]; then warn "database ${database}: ${difference}. You have accepted that"; fi
+}
+
+# The lost node's name is needed to tell which rows were its own, so this comes before the removal.
+converge_survivors() {
+  local database="$1"
+  local directory nodes findings losses recorded difference
+  directory=$(get_database_directory "${database}")
+  nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
+  # A node that is copied later would inherit a loss that nothing records for it.
+  if is_divergence_accepted "${database}" || jq -e 'length == 1' <<<"${nodes}" >/dev/null; then
+    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
+    forget_losses "${database}"
+    return
+  fi
+  losses=$(jq -c .losses "${directory}/comparison.json")
+  recorded=$(get_losses "${database}") || die_unreadable "${database}"
+  if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
+  # When: a surviving node has missed commits
+  difference=$(repair_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
+  if [[ -n "${difference}" ]]; then
+    die 78 "database ${database} has not been repaired: ${difference}" \
+      "run this script again, or see Repairing a node in databases.md. To go on regardless, add --accept-divergence ${database}"
+  fi
 }
 
 # == updates.sh
@@ -2731,7 +3510,9 @@ release_database() {
 # == compare-progress.jq
 
 # Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
-#   source_node   a survivor that has everything the others received from the lost nodes, or null
+#   source_node   a survivor that has everything the others received from the lost nodes. If none has, it is
+#                 any when the database $is_repaired, or else null
+#   losses        what each of the others has missed, or null if that is unknown
 #   findings      a sentence for each lost node on which the survivors differ or could not be compared
 jq_compare_progress() {
   jq '
@@ -2744,22 +3525,26 @@ jq_compare_progress() {
         (map(.lsn) | max) as $highest | [.[] | select(.lsn == $highest).last_applied | values] as $last
         | map(select(.lsn == $highest or IN(.last_applied; $last[])))
       end;
+    def describe_loss($origin; $complete): {node, $origin, after: (.received_at_least // 0 | tonumber),
+      before: ($complete | map(.received_until // 0 | tonumber) | max)};
     def compare($lost):
       map({node} + .progress[$lost] | .lsn = ([.lsn, .recorded_lsn] | max))
       | map(select(.lsn == null)) as $unknown | find_complete as $complete | ($complete | map(.lsn) | max) as $highest
       | def distance: if .lsn < $highest then "\($highest - .lsn) bytes of WAL behind" else "behind" end;
       if $unknown != [] then
-          {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
+          {incomplete: ., is_unknown: true, finding: "could not determine how much \($unknown | names) received from \($lost)"}
         elif $complete != . then
           (. - $complete) as $behind
-          | {incomplete: $behind, finding: (
+          | {incomplete: $behind, losses: ($behind | map(describe_loss($lost; $complete))), finding: (
             "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
             + ($behind | map("\(.node) is \(distance) (last commit \(.committed_at))")
               | join("; ")))}
         else empty end;
 
     [compare($lost / "," | .[])] as $results
-    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}' "$@"
+    | {source_node: ((map(.node) - [$results[].incomplete[].node])[0] // (select($is_repaired) | .[0].node) // null),
+      findings: [$results[].finding],
+      losses: (if any($results[]; .is_unknown) then null else [$results[].losses[]] end)}' "$@"
 }
 
 # == describe-primaries.jq
@@ -2771,6 +3556,23 @@ jq_describe_primaries() {
     | [$request[0].spec.nodes[] | . as {$name, $host_ids}
       | select(any($primaries[]; .node_name == $name and IN(.host_id; $host_ids[])) | not).name]
     | if . == [] then "ready" else "no primary on \(join(", "))" end' "$@"
+}
+
+# == disk-usage.sql
+
+# The bytes that this instance holds, that are free on the disk of its WAL, and that it has lately written to it per second.
+# Writes: a temporary table, for the output of df
+sql_disk_usage() {
+  cat <<'SQL'
+    SET TRANSACTION READ WRITE;
+    SET spock.enable_ddl_replication = off;
+    CREATE TEMP TABLE disk (line text);
+    COPY disk FROM PROGRAM 'df -Pk pg_wal/';
+    SELECT jsonb_build_object('size', (SELECT sum(pg_database_size(oid)) FROM pg_database),
+      'free', (SELECT max(substring(line FROM '(\d+) +\d+% ')::numeric) * 1024 FROM disk),
+      'wal_rate', round(wal_bytes / greatest(extract(epoch FROM now() - stats_reset), 600)))
+    FROM pg_stat_wal
+SQL
 }
 
 # == find-update-to-resume.jq
@@ -2838,14 +3640,15 @@ jq_list_shared_repositories() {
 
 # == order-restoration.jq
 
-# Reads a database's request and its tasks. Prints the request, and the node with the latest backup, or else the first
-# node that has a repository.
+# Reads the request of $database and its tasks. Prints the request, and the node with the latest backup, or else the
+# first node that has a repository. A backup task names only an instance, whose id starts with its database and node.
 jq_order_restoration() {
   jq '
     input as $request
     | [$request.spec | .backup_config as $inherited
       | .nodes[] | select((.backup_config // $inherited).repositories[0]).name] as $candidates
-    | input | map(select(.type == "node_backup" and .status == "completed").node_name | select(IN($candidates[])))
+    | [input[] | select(.type == "node_backup" and .status == "completed").instance_id // empty | . as $instance
+      | $candidates[] | . as $node | select($instance | startswith("\($database)-\($node)-"))]
     | {$request, source_node: (last // $candidates[0])}' "$@"
 }
 
@@ -2855,7 +3658,8 @@ jq_order_restoration() {
 # with an entry for each of $hosts. After a failed update the spec no longer lists them, so a retry keeps the first entries.
 jq_record_removed_hosts() {
   jq '
-    input as {$spec} | input as {$instances} | input as {$source_node} | input | .voters = $voters / "\n"
+    input as {$spec} | input as {$instances} | input as {$source_node} | input
+    | .voters = $voters / "\n" | .size = ($size // .size)
     | reduce ([$spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))] | unique[]) as $host (.;
       # The spec lacks what a host was still waiting to get back.
       ((.hosts[$host] | select(.is_postponed)) // $spec) as {$nodes, $services}
@@ -3020,7 +3824,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  info "Done. Next: ${NEXT}"
+  advise "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail

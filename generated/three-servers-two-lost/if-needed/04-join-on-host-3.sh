@@ -49,7 +49,7 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" GUIDED="${GUIDED:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -141,6 +141,7 @@ apply() {
     step "6.1d, 6.1e Join the cluster through ${RECOVERY_API}" join_cluster "${API_URL}"
   fi
   step "6.1f Verify that ${HOST} is a healthy voting member" verify_join
+  step '6.1f Check that there is room for the database instances that this host had' check_room_for_instances
 }
 
 # A host becomes a voter a few seconds before it gets its host entry. Stopping it then could lose quorum.
@@ -394,9 +395,29 @@ debug() {
   log "${text}"
 }
 
+# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
 warn() {
   local text="$1"
-  info "WARNING: ${text}"
+  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
+    debug "WARNING: ${text}"
+  else
+    info "WARNING: ${text}"
+    add_to_summary "WARNING: ${text}"
+  fi
+}
+
+# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+is_guided() { [[ -n "${GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Shows what recover.sh would say in its summary, unless it is there to say it.
+advise() {
+  local text="$1"
+  if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
@@ -449,6 +470,13 @@ with_timeout() {
   wait "$!" || status=$?
   if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
   return "${status}"
+}
+
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
@@ -688,10 +716,11 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+# Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
 learn_new_addresses() {
+  local host_entries="$1"
   local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${host_entries}")
   while read -r host state addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
@@ -842,7 +871,7 @@ load_host_entries() {
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-  learn_new_addresses
+  learn_new_addresses "${HOST_ENTRIES}"
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
@@ -961,9 +990,11 @@ remove_stale_learner() {
 }
 
 report_fault_tolerance() {
-  local count
+  local count state
   count=$(get_voters | wc -l)
-  info "${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  state="${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  advise "${state}"
+  add_to_summary "Cluster: ${state}"
   if ((count == 2)); then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
@@ -1454,7 +1485,7 @@ set_marker() {
 }
 
 exit_already_done() {
-  info "Already done. Next: ${NEXT}"
+  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
@@ -1934,6 +1965,22 @@ jq_swarm_settings() {
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
 
+# == patroni.sh
+# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
 # == relocation.sh
 # What a host needs when it, or the recovery host, has a new address.
 
@@ -1948,11 +1995,26 @@ require_free_address() {
   fi
 }
 
-# ==== 12. Replacement =================================================================================================
+# ==== 13. Replacement =================================================================================================
 # Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
 # surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
 #
 # State in $RUN_DIR: cleared
+# State in plan-recovery/, on disk or in etcd: removed
+
+# == disk-space.sh
+# Checks that a copy will fit. A full disk stops Postgres, but these are estimates, so they only warn.
+
+# Runs on a new machine, because no other host can see its disk. The removal has recorded the size of each database.
+check_room_for_instances() {
+  local needed free
+  needed=$(get_keys_below plan-recovery/removed/ \
+    | jq --arg host "${HOST}" '[.[] | (.size // 0) * (.hosts[$host].instances | length)] | add // 0 | . / 1048576 | ceil')
+  free=$(df --output=avail --block-size=1M -- "${DATA_DIR}" | tail -n 1)
+  if ((needed > free)); then
+    warn "the databases of ${HOST} need ${needed} MB, but ${DATA_DIR} has ${free// /} MB free. Make room before they are copied"
+  fi
+}
 
 # == join.sh
 
@@ -2208,7 +2270,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  info "Done. Next: ${NEXT}"
+  advise "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail

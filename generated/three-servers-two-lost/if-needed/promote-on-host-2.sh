@@ -40,7 +40,7 @@
 #       etcdctl del plan-recovery/quarantine/<instance>  @readmit_instances:21
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
-#       etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]  @settle_hold:8
+#       etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  @forget_hold:3
 #       etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]  @quarantine_instance:9
 #       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]  @quarantine_instance:11
@@ -48,12 +48,14 @@
 #       psql SELECT pg_copy_logical_replication_slot(...)  (renames each Spock slot to plan_recovery_<subscriber>)  [if the database has other nodes]  @park_slots:9
 #       etcdctl del plan-recovery/promotions/<node>  @save_promotion:4
 #       etcdctl put plan-recovery/promotions/<node>  @save_promotion:7
-#       psql ALTER SYSTEM ... default_transaction_read_only  (on, until the new primary has its slots)  [rarely, if the replica has no copy of a slot yet]  @set_read_only:6
+#       psql ALTER SYSTEM ... default_transaction_read_only  (on, until the new primary is prepared)  [if an instance is left out, or the replica has no copy of a slot yet]  @set_read_only:6
 #       etcdctl put plan-recovery/repairs/<instance> ...  @note_missing_rows:4
 #       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:9
 #       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:11
 #     ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)  @hand_over_leader_key:6
-#       psql SELECT pg_create_logical_replication_slot(...)  [rarely, if the replica has no copy of a slot yet]  @open_promoted_node:15
+#       psql SELECT pg_create_logical_replication_slot(...)  [rarely, if the replica has no copy of a slot yet]  @open_promoted_node:16
+#     ! psql SELECT setval(...)  (skips up to 10,000 keys that the old primary may have used)  [if an instance is left out]  @open_promoted_node:21
+#       etcdctl put plan-recovery/losses/<database>/<loss>  @record_loss:6
 #       psql SELECT pg_current_xact_id()  (an empty transaction)  @move_subscription:8
 #     ! psql SELECT pg_replication_origin_advance(...)  (to the last commit that the subscriber shares with the new primary)  @move_subscription:13
 #       psql SELECT pg_copy_logical_replication_slot(...)  (gives a subscriber its slot back)  @resume_subscriber:16
@@ -64,7 +66,7 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" GUIDED="${GUIDED:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -106,7 +108,7 @@ preflight() {
   if ! is_listening "${RECOVERY_ETCD}"; then
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "on ${RECOVERY_HOST}, run bash recover.sh"
   fi
-  if HOST_ENTRIES=$(get_host_entries); then learn_new_addresses; fi
+  if HOST_ENTRIES=$(get_host_entries); then learn_new_addresses "${HOST_ENTRIES}"; fi
   require_known_names
   work=$(list_promotion_work)
   if [[ -z "${work}" ]]; then exit_already_done; fi
@@ -154,9 +156,9 @@ promote_held_nodes() {
 }
 
 require_no_held_nodes() {
-  if ((${#HELD_NODES[@]} > 0)); then
-    die 75 "these nodes still have no primary: ${HELD_NODES[*]}" 'follow the advice above, then run this script again'
-  fi
+  if ((${#HELD_NODES[@]} == 0)); then return 0; fi
+  if is_guided; then exit 75; fi # the recovery may go on, and bring back what they are waiting for
+  die 75 "these nodes still have no primary: ${HELD_NODES[*]}" 'follow the advice above, then run this script again'
 }
 
 # ---- functions
@@ -323,9 +325,29 @@ debug() {
   log "${text}"
 }
 
+# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
 warn() {
   local text="$1"
-  info "WARNING: ${text}"
+  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
+    debug "WARNING: ${text}"
+  else
+    info "WARNING: ${text}"
+    add_to_summary "WARNING: ${text}"
+  fi
+}
+
+# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+is_guided() { [[ -n "${GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Shows what recover.sh would say in its summary, unless it is there to say it.
+advise() {
+  local text="$1"
+  if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
@@ -646,10 +668,11 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+# Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
 learn_new_addresses() {
+  local host_entries="$1"
   local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${host_entries}")
   while read -r host state addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
@@ -746,6 +769,8 @@ require_hairpin() {
 # ==== 3. Cluster ======================================================================================================
 # Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
 # Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: KEY_ROOT
 
 # == api.sh
 
@@ -801,6 +826,11 @@ get_key_root() {
     key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Sets KEY_ROOT, which saves a login for each later read.
+load_key_root() {
+  KEY_ROOT=$(retry_once get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
@@ -974,7 +1004,7 @@ require_service_manager() { require_commands 'docker'; }
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
 exit_already_done() {
-  info "Already done. Next: ${NEXT}"
+  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
@@ -1134,7 +1164,7 @@ probe_received() {
 # Finds and queries the Postgres instances of a Swarm cluster.
 
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# network, so psql runs there with an instance's certificate, as Spock does.
+# network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection containers
@@ -1149,7 +1179,7 @@ query_instance() {
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
   if [[ -n "${containers}" ]]; then
-    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+    with_timeout "${query_seconds:-30}" 'docker' exec "${containers%%$'\n'*}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
@@ -1173,7 +1203,8 @@ run_beside_instance() (
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+  poll_until "$((DEADLINE_SWARM + ${query_seconds:-0}))" "the query on ${instance}" 'Complete|Failed|Rejected' \
+    probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
@@ -1334,7 +1365,7 @@ sql_node_profile() {
         SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
         FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
         WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
-          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake')),
+          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
       memberships AS (
         SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
@@ -1394,7 +1425,7 @@ SQL
 #   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
 #   committed_at   the last commit according to spock.progress, which can miss the final second
 #   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
-#   received_until the same, or else a time by which it has received everything
+#   received_until, received_at_least   the same, or else an upper and a lower bound for it
 sql_progress() {
   cat <<'SQL'
     WITH applied AS (
@@ -1407,6 +1438,8 @@ sql_progress() {
       'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
       'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
       'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
+      'received_at_least', coalesce(extract(epoch FROM coalesce(a.at,
+        greatest(p.remote_commit_ts, pg_xact_commit_timestamp(s.xmin)))), 0)::text,
       'received_until', coalesce(extract(epoch FROM coalesce(a.at,
         greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
     FROM spock.subscription s
@@ -1440,11 +1473,34 @@ sql_sync_event() {
 SQL
 }
 
-# ==== 11. Promotion ===================================================================================================
+# ==== 11. Rows ========================================================================================================
+# Compares the rows of a database's nodes while applications write, and copies what a node has missed. Spock keeps the origin
+# and commit time of every row, so a difference is repaired only if a known loss explains it. Any other is reported.
+#
+# State in plan-recovery/, on disk or in etcd: losses
+
+# == rows.sh
+# Runs the comparison. It is one session on a primary, which reads from all nodes, so no row passes through this script.
+#
+# A loss says which commits a node has missed. Its times are those of the origin's clock, in seconds:
+#   {node, origin, after, before}    those of the origin between two times
+#   {node, origin, after, reached}   those after a time, up to the furthest that any node has reached
+#   {node}                           any, because it is a new copy
+
+# The evidence for a loss does not last, so it waits in etcd until all nodes can be compared.
+record_loss() {
+  local database="$1" loss="$2"
+  local name
+  name=$(jq -r '"\(.node)-\(.origin)-\(.after)"' <<<"${loss}")
+  # Change: etcdctl put plan-recovery/losses/<database>/<loss>
+  run etcdctl_timed put "plan-recovery/losses/${database}/${name}" <<<"${loss}"
+}
+
+# ==== 12. Promotion ===================================================================================================
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
-# Sets: HELD_NODES, KEY_ROOT, RESUMED
+# Sets: HELD_NODES, RESUMED
 # State in plan-recovery/, on disk or in etcd: holds, log, promotions, quarantine, repairs, stopped
 
 # == promotion-hold.sh
@@ -1496,6 +1552,18 @@ END
   forget_hold "${scope}"
 }
 
+# Ends the hold of a node that has a primary again, or no longer exists.
+drop_hold() {
+  local scope="$1"
+  local name leader
+  name=$(get_hold_name)
+  leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
+  # Rarely: a held node has been removed from its database
+  # Change: etcdctl del /patroni/<node>/leader
+  if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
+  forget_hold "${scope}"
+}
+
 forget_hold() {
   local scope="$1"
   # Change: etcdctl del plan-recovery/holds/<node>
@@ -1541,7 +1609,7 @@ release_holds() {
   local scopes scope verdict outcome deadline
   scopes=$(list_recorded_holds)
   if [[ -z "${scopes}" ]]; then return 0; fi
-  KEY_ROOT=$(get_key_root 2>/dev/null || get_key_root) || die_etcd_unreadable # saves a login for each later read
+  load_key_root
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   # In rounds, so that no node waits for the instances of another.
   while [[ -n "${scopes}" ]]; do
@@ -1632,14 +1700,8 @@ list_instances_ahead_of() {
 
 settle_hold() {
   local scope="$1" outcome="$2" verdict="$3"
-  local name leader
   if [[ "${outcome}" == 'released' ]]; then
-    name=$(get_hold_name)
-    leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
-    # Rarely: a held node has been removed from its database
-    # Change: etcdctl del /patroni/<node>/leader
-    if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
-    forget_hold "${scope}"
+    drop_hold "${scope}"
     return
   fi
   report_hold "${verdict}"
@@ -1653,7 +1715,7 @@ settle_hold() {
 # Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
 promote_winner() {
   local scope="$1" verdict="$2"
-  local fields winner record instances instance host elsewhere=''
+  local fields winner record may_lag instances instance host elsewhere=''
   fields=$(jq -r '.winner | "\(.id) \(.state | {timeline, position, history})"' <<<"${verdict}")
   read -r winner record <<<"${fields}"
   instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
@@ -1672,7 +1734,8 @@ promote_winner() {
     HELD_NODES+=("${scope}")
     return
   fi
-  if ! park_slots "${scope}" "${winner}"; then
+  may_lag=$(jq '.left_out + .outdated != []' <<<"${verdict}")
+  if ! park_slots "${scope}" "${winner}" "${may_lag}"; then
     if ! is_listed "${winner}" "${OPTIONS[--promote]:-}"; then
       warn "${winner} is not promoted, because its Spock slots could not be checked: plan-recovery/log says why. Run \
 bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${winner}"
@@ -1693,7 +1756,7 @@ bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${
 report_hold() {
   local verdict="$1"
   local lines line
-  lines=$(jq_describe_hold -r --arg recovery_host "${RECOVERY_HOST}" <<<"${verdict}")
+  lines=$(jq_describe_hold -r --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" <<<"${verdict}")
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }
 
@@ -1897,13 +1960,14 @@ resume_stopped_instances() {
 # keeps subscribers out. Each gets its slot back once it has been checked, however much later its host returns.
 #
 # plan-recovery/promotions/NODE records what is left to do:
-#   read_only     the instances that accept no writes until they have all their slots
+#   read_only     the instances that accept no writes until they have all their slots, and have skipped keys
+#   may_lag       another instance, which is left out, may have had more commits
 #   is_promoted   the promotion has been seen
 #   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots
 
 # Prepares an instance of a replicated database for its promotion. Fails if the instance does not answer.
 park_slots() {
-  local scope="$1" instance="$2"
+  local scope="$1" instance="$2" may_lag="$3"
   local database="${scope%%:*}" name sql peers progress record
   name=$(get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || return
   if [[ -z "${name}" ]]; then return 0; fi
@@ -1916,9 +1980,10 @@ park_slots() {
   if [[ "${peers}" == '{}' ]]; then return 0; fi
   [[ "${peers}" != 'null' && "${progress}" != 'null' ]] || return
   record=$(get_promotion "${scope}") || return
-  record=$(jq_record_promotion -nc --arg instance "${instance}" <<<"${record} ${peers} ${progress}")
+  record=$(jq_record_promotion -nc --arg instance "${instance}" --argjson may_lag "${may_lag}" \
+    <<<"${record} ${peers} ${progress}")
   save_promotion "${scope}" "${record}" || return
-  # Rarely: the replica has no copy of a slot yet
+  # When: an instance is left out, or the replica has no copy of a slot yet
   if is_read_only_until_promoted "${scope}"; then set_read_only "${database}" "${instance}" on; fi
 }
 
@@ -1950,7 +2015,7 @@ set_read_only() {
   local database="$1" instance="$2" value="$3"
   local sql
   if [[ "${value}" == 'on' ]]; then sql=$(sql_refuse_writes); else sql=$(sql_accept_writes); fi
-  # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary has its slots)
+  # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary is prepared)
   run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null || return
   sql=$(sql_reload_settings)
   run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null
@@ -1959,22 +2024,29 @@ set_read_only() {
 # A slot can only be created on a primary, and misses whatever was written before. Leaves the node read-only if that fails.
 open_promoted_node() {
   local scope="$1"
-  local database="${scope%%:*}" record name missing sql instances instance
+  local database="${scope%%:*}" record primary name missing sql instances instance
   record=$(get_promotion "${scope}")
   if jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
   if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_primary "${scope}"; then
     warn "${scope} has no primary yet. Check its Patroni log, then run bash recover.sh again"
     return 0
   fi
+  primary="${LAST_STATE#primary }"
   name=$(get_database "${database}" | jq -r .spec.database_name) || die_unreadable "${database}"
   missing=$(jq -c '.peers | map_values(select(.has_slot | not)) | keys' <<<"${record}")
   sql=$(sql_create_parked_slots peers="${missing}")
   # Rarely: the replica has no copy of a slot yet
   # Change: psql SELECT pg_create_logical_replication_slot(...)
-  run query_instance "${database}" "${LAST_STATE#primary }" "${name}" "${sql}" </dev/null
+  run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null
+  if jq -e .may_lag <<<"${record}" >/dev/null; then
+    sql=$(sql_skip_keys)
+    # When: an instance is left out
+    # Irreversible: psql SELECT setval(...) (skips up to 10,000 keys that the old primary may have used)
+    run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null
+  fi
   instances=$(jq -r '.read_only[]' <<<"${record}")
   for instance in ${instances}; do
-    # Rarely: the replica has no copy of a slot yet
+    # When: an instance is left out, or the replica has no copy of a slot yet
     set_read_only "${database}" "${instance}" off || die 75 "could not make ${instance} writable again" \
       'start it, then run this script again'
   done
@@ -1992,7 +2064,7 @@ probe_primary() {
 }
 
 # == subscribers.sh
-# Compares a promoted node with each of its peers, notes the rows that either lacks, and gives the peer its slot back.
+# Compares a promoted node with each of its peers, records the commits that either lacks, and gives the peer its slot back.
 
 # Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
 finish_promotions() {
@@ -2076,16 +2148,13 @@ resume_subscriber() {
 
 check_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
-  local database="${scope%%:*}" node="${scope#*:}" state after before
+  local database="${scope%%:*}" node="${scope#*:}" state losses loss
   state=$({ get_promotion "${scope}" && echo "${progress}"; } \
     | jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}")
+  losses=$(jq -c '.losses[]' <<<"${state}")
+  for loss in ${losses}; do record_loss "${database}" "${loss}"; done
   if jq -e .is_ahead <<<"${state}" >/dev/null; then
-    note_missing_rows "${database}" "${node}-${peer}-ahead" \
-      "${node} lacks its last rows from before its promotion, which only ${peer} has received"
-  elif jq -e '.has_slot | not' <<<"${state}" >/dev/null; then
-    after=$(jq -r .received_until <<<"${state}")
-    before=$(jq -r .last_commit <<<"${state}")
-    note_undelivered_rows "${database}" "${name}" "${node}" "${own}" "${peer}" "${after}" "${before}"
+    info "${peer} has the last commits of the old primary of ${scope}. They will be copied back when all nodes are up"
   fi
   move_subscription "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
 }
@@ -2117,23 +2186,23 @@ check_provider() {
     sql=$(sql_first_applied provider="${peer}" after="${received_until}")
     resumed_at=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
     if [[ "${resumed_at}" == 'null' ]]; then return 0; fi
-    note_undelivered_rows "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" \
+    record_undelivered_commits "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" \
       "${received_until}" "${resumed_at//\"/}"
   fi
   record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
   save_promotion "${scope}" "${record}"
 }
 
-# Notes it if a provider has replicated rows from between two times, in which a subscriber has received nothing.
-note_undelivered_rows() {
+# Records a loss, unless the provider has committed nothing between two times in which a subscriber has received nothing.
+record_undelivered_commits() {
   local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
-  local sql answer
-  sql=$(sql_has_own_rows after="${after}" before="${before}")
+  local sql answer loss
+  sql=$(sql_has_own_commits after="${after}" before="${before}")
   answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
   if [[ "${answer}" == 'false' ]]; then return 0; fi
-  if [[ "${answer}" == 'true' ]]; then answer='lacks'; else answer='may lack'; fi
-  note_missing_rows "${database}" "${subscriber}-${provider}-behind" \
-    "${subscriber} ${answer} rows that ${provider} wrote shortly before a promotion"
+  loss=$(jq -nc --arg node "${subscriber}" --arg origin "${provider}" --argjson after "${after}" \
+    --argjson before "${before}" '{$node, $origin, $after, $before}')
+  record_loss "${database}" "${loss}"
 }
 
 # == accept-writes.sql
@@ -2162,14 +2231,19 @@ jq_assess_candidate() {
 # Reads the record of the promotion of $node, and the progress of $peer. Prints the state of its subscription:
 #   time       of the last commit that both have, or null if it has applied none recently
 #   position   where it can resume without skipping anything
+#   losses     how far each of the two has got in the commits of $node
 jq_compare_subscriber() {
   jq '
-    input.peers[$peer] as $promotion | input[$node]
-    | ((.last_applied // 0 | tonumber) > ($promotion.last_commit | tonumber)) as $has_later_commits
-    | {slot, received_until, has_slot: $promotion.has_slot, last_commit: $promotion.last_commit,
-      is_ahead: ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)),
+    input.peers[$peer] as $promotion | ($promotion.last_commit | tonumber) as $last_commit | input[$node]
+    | ((.last_applied // 0 | tonumber) > $last_commit) as $has_later_commits
+    | ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)) as $is_ahead
+    | {slot, $is_ahead,
       time: (if $has_later_commits then $promotion.last_commit else .last_applied end),
-      position: ([.lsn, $promotion.position] | min)}' "$@"
+      position: ([.lsn, $promotion.position] | min),
+      losses: [{$node, origin: $node, after: $last_commit, reached: $last_commit},
+        {node: $peer, origin: $node,
+          after: (if $is_ahead or ($promotion.has_slot | not) then .received_at_least | tonumber else $last_commit end),
+          reached: (if $is_ahead then .received_until | tonumber else $last_commit end)}]}' "$@"
 }
 
 # == create-parked-slots.sql
@@ -2199,7 +2273,8 @@ jq_describe_hold() {
       "Promoting \(.winner | describe)",
       (select(.is_strictly_synchronous and (.answered | length) == 1)
         | "WARNING: with synchronous_mode_strict, commits on \(.scope) wait until it has a replica again"),
-      (.left_out + .outdated | select(. != []) | "Data loss: \(describe_loss)")
+      (.left_out | select(. != []) | "At risk: any commit that only \(names) has"),
+      (.outdated | select(. != []) | "Data loss: \(describe_loss)")
     elif .outcome == "diverged" then
       "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
       "  \(.answered[] | describe)",
@@ -2215,6 +2290,8 @@ jq_describe_hold() {
       "  Once it runs, run bash recover.sh on its host",
       (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
         "  \(.missing | describe_loss)")
+    elif .answered == [] and all(.missing[]; .host == $host) then
+      "WARNING: \(.scope) has no data on \($host). If its disk is only unmounted, mount it and run bash recover.sh again"
     else
       "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
       "  Start it, and run bash recover.sh on its host",
@@ -2288,32 +2365,16 @@ sql_first_applied() {
 SQL
 }
 
-# == has-own-rows.sql
+# == has-own-commits.sql
 
-# Whether this node has replicated rows that it committed after one time and up to another. Tables are read only
-# if it committed anything then, and for rows that have not been changed since.
-sql_has_own_rows() {
+# Whether this node has made a commit of its own after one time and up to another.
+sql_has_own_commits() {
   fill_sql "$@" <<'SQL'
-    SET plan.after = :'after';
-    SET plan.before = :'before';
-    SET plan.found = 'false';
-    DO $$ DECLARE ids xid[]; member record; has_rows boolean;
-    BEGIN
-      SELECT array_agg(id::text::xid8::xid) INTO ids
-      FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-        generate_series(greatest(next - 1000000, 3), next) AS id,
-        pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-      WHERE c.roident = 0 AND extract(epoch FROM c.timestamp) > current_setting('plan.after')::numeric
-        AND extract(epoch FROM c.timestamp) <= current_setting('plan.before')::numeric;
-      FOR member IN SELECT set_reloid, pg_get_expr(set_row_filter, set_reloid) AS filter
-        FROM spock.replication_set_table WHERE ids IS NOT NULL
-      LOOP
-        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s WHERE xmin = ANY ($1) AND %s)',
-          member.set_reloid, coalesce(member.filter, 'true')) INTO has_rows USING ids;
-        IF has_rows THEN PERFORM set_config('plan.found', 'true', false); RETURN; END IF;
-      END LOOP;
-    END $$;
-    SELECT current_setting('plan.found')
+    SELECT to_jsonb(count(*) > 0) AS has_own_commits
+    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+      generate_series(greatest(next - 1000000, 3), next) AS id,
+      pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+    WHERE c.roident = 0 AND extract(epoch FROM c.timestamp) > :'after' AND extract(epoch FROM c.timestamp) <= :'before'
 SQL
 }
 
@@ -2421,9 +2482,9 @@ jq_record_promotion() {
   jq '
     input as $earlier | input as $peers | input as $progress
     | ($earlier | select(.is_promoted).peers) // {} | . as $unchecked
-    | {peers: ($peers | with_entries(.key as $peer | .value += ($progress[$peer] | {received_until})
+    | {$may_lag, peers: ($peers | with_entries(.key as $peer | .value += ($progress[$peer] | {received_until})
         | .value |= (. as $now | [$unchecked[$peer] // empty, $now] | min_by(.position) | .has_slot = $now.has_slot)))}
-    | .read_only = (($earlier.read_only // []) + [select(any(.peers[]; .has_slot | not)) | $instance]
+    | .read_only = (($earlier.read_only // []) + [select($may_lag or any(.peers[]; .has_slot | not)) | $instance]
       | unique)' "$@"
 }
 
@@ -2443,6 +2504,21 @@ SQL
 sql_reload_settings() {
   cat <<'SQL'
     SELECT pg_reload_conf()
+SQL
+}
+
+# == skip-keys.sql
+
+# Skips 10,000 values of each sequence that is in use, or a hundredth of what it has left. The old primary may have handed
+# them out, and a row that got such a key again would overwrite the earlier one on the other nodes.
+# Writes: setval, on this node only
+sql_skip_keys() {
+  cat <<'SQL'
+    SET TRANSACTION READ WRITE;
+    SELECT count(setval(format('%I.%I', schemaname, sequencename), (last_value + increment_by * steps)::bigint))
+    FROM pg_sequences, CAST(CASE WHEN increment_by > 0 THEN max_value ELSE min_value END AS numeric) AS bound,
+      least(10000, div(bound - last_value, increment_by * 100.0)) AS steps
+    WHERE last_value IS NOT NULL AND schemaname !~ '^(spock$|pg_temp_)'
 SQL
 }
 
@@ -2586,7 +2662,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  info "Done. Next: ${NEXT}"
+  advise "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail

@@ -8,7 +8,7 @@
 # nodes from the most complete survivor, and updates the etcd members in every Patroni configuration.
 # Applications keep writing: a new node rejects clients until its replication is verified in both directions.
 #
-# Cannot be undone: deleting what a failed attempt has added, and rows that a new node has received twice.
+# Cannot be undone: deleting what a failed attempt has added, and repairing the rows in which a new node differs.
 #
 # Options:
 #   --apply   make the changes
@@ -32,13 +32,27 @@
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   preflight:
+#       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  @get_disk_usage:7
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
 #   extend_database:
 #       docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:15
-#     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]  @remove_database_hosts:15
+#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [rarely, if the recovery host is a new machine]  @run_comparison:12
+#       etcdctl del --prefix plan-recovery/losses/<database>/  [rarely, if the recovery host is a new machine]  [if a replica has been promoted]  @forget_losses:7
+#     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [rarely, if the recovery host is a new machine]  [if a surviving node has missed commits]  @repair_rows:6
+#       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine]  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  [rarely, if the recovery host is a new machine]  @get_disk_usage:7
+#       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]  @remove_database_hosts:14
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @release_database:19
 #       etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]  @edit_removal_record:7
+#       etcdctl del /patroni/<node>/leader  [rarely, if the recovery host is a new machine]  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
+#       etcdctl del plan-recovery/holds/<node>  [rarely, if the recovery host is a new machine]  [if a dropped node had replicas]  @forget_hold:3
 #     ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]  @rebuild_database:9
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @release_database:19
@@ -57,8 +71,10 @@
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  [if a node is copied]  @catch_up:6
 #       psql SELECT spock.sub_resync_table(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:17
 #       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:26
-#     ! psql DELETE FROM ONLY ...  (on the rebuilt node: rows that it has more often than its source)  [if a node is copied]  @drop_repeated_rows:25
 #       psql ALTER SEQUENCE ...  (on the rebuilt node only: its old range, after its last key)  [if a node is copied]  @restore_sequences:8
+#     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a node is copied]  @repair_rows:6
+#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a node is copied]  @run_comparison:12
+#       etcdctl del --prefix plan-recovery/losses/<database>/  [if a node is copied]  [if a replica has been promoted]  @forget_losses:7
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
@@ -69,6 +85,9 @@
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
+#     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a database has several nodes]  @repair_rows:6
+#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a database has several nodes]  @run_comparison:12
+#       etcdctl del --prefix plan-recovery/losses/<database>/  [if a database has several nodes]  [if a replica has been promoted]  @forget_losses:7
 #       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @save_repair_notes:9
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -76,7 +95,7 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" GUIDED="${GUIDED:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -87,7 +106,7 @@ readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 declare API_URL='http://192.168.104.1:3000'
 declare PEER_URL='https://192.168.104.1:2380'
-declare NEXT='resume writes, and run bash recover.sh to verify again'
+declare NEXT='run bash recover.sh to verify again'
 readonly REJOIN_ADVICE='run on host-1: bash recover.sh --gone host-3; then on host-3: bash recover.sh'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
@@ -133,7 +152,7 @@ readonly -A OPTION_SYNTAX=(
   ['--parallel']='N'
   ['--no-verification']=''
 )
-readonly IRREVERSIBLE='deleting what a failed attempt has added, and rows that a new node has received twice.'
+readonly IRREVERSIBLE='deleting what a failed attempt has added, and repairing the rows in which a new node differs.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -396,9 +415,29 @@ debug() {
   log "${text}"
 }
 
+# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
 warn() {
   local text="$1"
-  info "WARNING: ${text}"
+  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
+    debug "WARNING: ${text}"
+  else
+    info "WARNING: ${text}"
+    add_to_summary "WARNING: ${text}"
+  fi
+}
+
+# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+is_guided() { [[ -n "${GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Shows what recover.sh would say in its summary, unless it is there to say it.
+advise() {
+  local text="$1"
+  if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
@@ -719,10 +758,11 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+# Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
 learn_new_addresses() {
+  local host_entries="$1"
   local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${host_entries}")
   while read -r host state addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
@@ -820,7 +860,7 @@ require_hairpin() {
 # Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HOST_ENTRIES, REGISTERED_HOSTS
+# Sets: HOST_ENTRIES, KEY_ROOT, REGISTERED_HOSTS
 
 # == api.sh
 
@@ -870,7 +910,7 @@ load_host_entries() {
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-  learn_new_addresses
+  learn_new_addresses "${HOST_ENTRIES}"
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
@@ -909,6 +949,11 @@ get_key_root() {
     key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Sets KEY_ROOT, which saves a login for each later read.
+load_key_root() {
+  KEY_ROOT=$(retry_once get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
@@ -1098,7 +1143,7 @@ has_marker() {
 }
 
 exit_already_done() {
-  info "Already done. Next: ${NEXT}"
+  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
@@ -1143,7 +1188,7 @@ require_matching_incident() {
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
 #
-# Sets: DATABASES, KEY_ROOT, LAST_STATE
+# Sets: DATABASES, LAST_STATE
 # State in plan-recovery/, on disk or in etcd: baselines, removed
 
 # == api.sh
@@ -1194,6 +1239,7 @@ list_stopped_instances() {
 # Prints what earlier scripts recorded about a database, or an empty record:
 #   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor.
 #                   One that is_postponed is back, and gets the rest of what it had when the new nodes are opened
+#   size            the bytes of the largest surviving instance at the removal
 #   copied          the nodes that these scripts have added, and not yet completed and verified
 #   closed          the nodes that reject clients, until the update that opens them has succeeded
 #   voters          the etcd members at the last update, which are the only ones in patroni.yaml
@@ -1233,7 +1279,7 @@ load_databases() {
   ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   mapfile -t DATABASES < <(printf '%s' "${ids}")
   load_host_entries
-  KEY_ROOT=$(get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+  load_key_root
   for database in "${DATABASES[@]}"; do load_database "${database}"; done
 }
 
@@ -1566,7 +1612,7 @@ describe_stopping_instances() {
 can_query_database() { true; }
 
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# network, so psql runs there with an instance's certificate, as Spock does.
+# network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection containers
@@ -1581,7 +1627,7 @@ query_instance() {
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
   if [[ -n "${containers}" ]]; then
-    docker_once exec "${containers%%$'\n'*}" "${psql_command[@]}"
+    with_timeout "${query_seconds:-30}" 'docker' exec "${containers%%$'\n'*}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
@@ -1605,7 +1651,8 @@ run_beside_instance() (
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "the query on ${instance}" 'Complete|Failed|Rejected' probe_service_task "${service}" \
+  poll_until "$((DEADLINE_SWARM + ${query_seconds:-0}))" "the query on ${instance}" 'Complete|Failed|Rejected' \
+    probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
@@ -1904,7 +1951,7 @@ sql_node_profile() {
         SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
         FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
         WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
-          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake')),
+          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
       memberships AS (
         SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
@@ -2007,7 +2054,7 @@ jq_plan_sequences() {
 #   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
 #   committed_at   the last commit according to spock.progress, which can miss the final second
 #   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
-#   received_until the same, or else a time by which it has received everything
+#   received_until, received_at_least   the same, or else an upper and a lower bound for it
 sql_progress() {
   cat <<'SQL'
     WITH applied AS (
@@ -2020,6 +2067,8 @@ sql_progress() {
       'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
       'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
       'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
+      'received_at_least', coalesce(extract(epoch FROM coalesce(a.at,
+        greatest(p.remote_commit_ts, pg_xact_commit_timestamp(s.xmin)))), 0)::text,
       'received_until', coalesce(extract(epoch FROM coalesce(a.at,
         greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
     FROM spock.subscription s
@@ -2053,11 +2102,554 @@ sql_sync_event() {
 SQL
 }
 
-# ==== 11. Promotion ===================================================================================================
+# ==== 11. Rows ========================================================================================================
+# Compares the rows of a database's nodes while applications write, and copies what a node has missed. Spock keeps the origin
+# and commit time of every row, so a difference is repaired only if a known loss explains it. Any other is reported.
+#
+# State in plan-recovery/, on disk or in etcd: losses, repairs
+
+# == rows.sh
+# Runs the comparison. It is one session on a primary, which reads from all nodes, so no row passes through this script.
+#
+# A loss says which commits a node has missed. Its times are those of the origin's clock, in seconds:
+#   {node, origin, after, before}    those of the origin between two times
+#   {node, origin, after, reached}   those after a time, up to the furthest that any node has reached
+#   {node}                           any, because it is a new copy
+
+# Prints the result of sql_report_differences for these nodes (a JSON array), or null if they could not be compared.
+compare_rows() {
+  local database="$1" nodes="$2" losses="$3"
+  run_comparison "${database}" "${nodes}" "${losses}" ''
+}
+
+# Like compare_rows, but first repairs what the losses explain. Those that a promotion has recorded are then forgotten.
+repair_rows() {
+  local database="$1" nodes="$2" losses="$3"
+  local sql result repaired skipped
+  sql=$(sql_repair_differences)
+  # Irreversible: psql INSERT ... UPDATE ... DELETE ... (the changes that a node has missed; keeps the rows that they replace)
+  result=$(run_comparison "${database}" "${nodes}" "${losses}" "${sql}")
+  echo "${result}"
+  repaired=$(describe_comparison repaired <<<"${result}")
+  if [[ -n "${repaired}" ]]; then info "Repaired the rows of database ${database} on ${repaired}"; fi
+  skipped=$(describe_comparison skipped <<<"${result}")
+  # Rarely: the nodes do not replicate a table alike
+  if [[ -n "${skipped}" ]]; then add_repair_note "${database}" "${skipped}"; fi
+  if jq -e '.pending == [] and (.is_partial | not)' <<<"${result}" >/dev/null; then forget_losses "${database}"; fi
+}
+
+run_comparison() {
+  local database="$1" nodes="$2" losses="$3" repair_sql="$4"
+  local database_file="${SCRATCH}/compared-${database}.json" response_file="${SCRATCH}/rows-${database}"
+  local name instance sql
+  if ! get_database "${database}" >"${database_file}" \
+    || ! instance=$(get_profiles "${database}" "${database_file}" | jq -er 'first(.[]).instance') \
+    || ! losses=$(get_losses "${database}" | jq -c --argjson more "${losses}" '. + $more'); then
+    echo null
+    return
+  fi
+  name=$(jq -r .spec.database_name "${database_file}")
+  # Change: psql CREATE TEMP TABLE ... (compares the rows of all nodes, even in a dry run)
+  sql=$(
+    sql_connect_nodes nodes="${nodes}" patience="${DEADLINE_FRESH}"
+    sql_describe_tables
+    sql_describe_losses losses="${losses}"
+    sql_find_differences
+    echo "${repair_sql}"
+    sql_report_differences
+  )
+  if query_seconds=86400 query_instance "${database}" "${instance}" "${name}" "${sql}" \
+    2>&1 >"${response_file}" </dev/null | report_comparison_progress "${database}"; then
+    tail -n 1 -- "${response_file}"
+  else
+    echo null
+  fi
+}
+
+# Only the first line of an error is kept, because its details may quote a row.
+report_comparison_progress() {
+  local database="$1"
+  local level text
+  while read -r level text; do
+    case "${level}" in
+      INFO:) info "Comparing the rows of database ${database}: ${text}" ;;
+      ERROR: | FATAL: | psql:) warn "could not compare the rows of database ${database}: ${text}" ;;
+      *) ;;
+    esac
+  done
+}
+
+# Reads a result, and prints one of the sentences of jq_describe_comparison, or nothing.
+describe_comparison() {
+  local part="$1"
+  jq_describe_comparison | jq -r --arg part "${part}" '.[$part] // empty'
+}
+
+get_losses() {
+  local database="$1"
+  get_keys_below "plan-recovery/losses/${database}/" | jq -c '[.[]]'
+}
+
+forget_losses() {
+  local database="$1"
+  local losses
+  losses=$(get_losses "${database}")
+  if [[ "${losses}" == '[]' ]]; then return 0; fi
+  # When: a replica has been promoted
+  # Change: etcdctl del --prefix plan-recovery/losses/<database>/
+  run etcdctl_timed del --prefix "plan-recovery/losses/${database}/"
+}
+
+# For what no comparison can show. Verification repeats the note until the operator deletes its file.
+add_repair_note() {
+  local database="$1" note="$2"
+  run mkdir -p -- plan-recovery/repairs
+  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
+}
+
+# == connect-nodes.sql
+
+# Connects this session to the primary of each of these nodes, as Spock does, and defines `ask` and `catch_up`. It calls
+# the library of dblink without creating the extension, so everything ends with the session.
+# Writes: temporary tables, and a sync event on each node
+sql_connect_nodes() {
+  fill_sql "$@" <<'SQL'
+    SET TRANSACTION READ WRITE;
+    SET spock.enable_ddl_replication = off;
+    SET client_min_messages = error;
+    SET search_path = pg_catalog;
+    SET statement_timeout = '1 d';
+    SET jit = off;
+    SET plan.patience = :'patience';
+    CREATE FUNCTION pg_temp.connect(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_connect';
+    CREATE FUNCTION pg_temp.send(text, text) RETURNS int STRICT LANGUAGE c AS 'dblink', 'dblink_send_query';
+    CREATE FUNCTION pg_temp.receive(text) RETURNS SETOF record STRICT LANGUAGE c AS 'dblink', 'dblink_get_result';
+    CREATE FUNCTION pg_temp.execute(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_exec';
+
+    CREATE TEMP TABLE nodes AS
+    SELECT name, node_id AS id,
+      (SELECT if_dsn FROM spock.node_interface WHERE if_nodeid = node_id ORDER BY if_name <> node_name LIMIT 1) AS dsn
+    FROM jsonb_array_elements_text(:'nodes') AS names (name) LEFT JOIN spock.node ON node_name = name;
+
+    DO $$ DECLARE node record;
+    BEGIN
+      FOR node IN TABLE nodes LOOP
+        IF node.dsn IS NULL THEN RAISE 'Spock has no connection to node %', node.name; END IF;
+        PERFORM pg_temp.connect(node.name, node.dsn || ' tcp_user_timeout=10000 keepalives_idle=10 keepalives_interval=3');
+        -- Every node has to write a value as the same text.
+        PERFORM pg_temp.execute(node.name, $sql$
+          SET search_path = pg_catalog; SET standard_conforming_strings = on; SET bytea_output = hex;
+          SET TimeZone = UTC; SET DateStyle = ISO; SET IntervalStyle = postgres;
+          SET extra_float_digits = 3; SET lc_monetary = 'C'; SET jit = off;
+          SET statement_timeout = '1 d'; SET idle_session_timeout = 0; SET lock_timeout = '1 min' $sql$);
+      END LOOP;
+    END $$;
+
+    -- Runs a query on all nodes at once. Its rows are JSON.
+    CREATE FUNCTION pg_temp.ask(query text) RETURNS TABLE (node text, answer jsonb) LANGUAGE plpgsql AS $$
+    BEGIN
+      PERFORM pg_temp.send(name, format('SELECT to_jsonb(answer) FROM (%s) AS answer', query)) FROM nodes;
+      RETURN QUERY SELECT name, line FROM nodes, pg_temp.receive(name) AS (line jsonb);
+      PERFORM FROM nodes, pg_temp.receive(name) AS (line jsonb); -- the end of the results
+    END $$;
+
+    -- Returns once every node has applied all that the others have committed so far.
+    CREATE FUNCTION pg_temp.catch_up() RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE events jsonb; behind text; deadline timestamptz;
+    BEGIN
+      deadline := clock_timestamp() + current_setting('plan.patience')::int * interval '1 s';
+      SELECT jsonb_object_agg(node, answer->'lsn') INTO events FROM pg_temp.ask('SELECT spock.sync_event() AS lsn');
+      LOOP
+        SELECT format('%s does not catch up with %s', node, answer->>'provider') INTO behind FROM pg_temp.ask($sql$
+          SELECT node_name AS provider, coalesce(remote_lsn, '0/0') AS lsn
+          FROM spock.subscription JOIN spock.node ON node_id = sub_origin
+          LEFT JOIN pg_replication_origin_status ON external_id = sub_slot_name $sql$)
+        WHERE (answer->>'lsn')::pg_lsn < (events->>(answer->>'provider'))::pg_lsn;
+        EXIT WHEN behind IS NULL;
+        IF clock_timestamp() > deadline THEN RAISE '%', behind; END IF;
+        PERFORM pg_sleep(0.05);
+      END LOOP;
+    END $$;
+SQL
+}
+
+# == describe-comparison.jq
+
+# Reads the result of report-differences.sql or null, and prints it in sentences: {repaired, differing, skipped}, each maybe null.
+jq_describe_comparison() {
+  jq '
+    def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
+    def rows: "\(.) \(if . == 1 then "row" else "rows" end)";
+    def count_changes: sort_by(.action as $action | ["insert", "update", "delete"] | index($action))
+      | map("\(.rows) \(.action)\(if .rows == 1 then "" else "s" end)") | join(", ");
+
+    if . == null then {differing: "the rows of the nodes could not be compared"} else {
+      repaired: ([.repaired | group_by(.node)[] | "\(.[0].node) (\(count_changes))"]
+        | if . == [] then null else join(" and ") end),
+      differing: (if .differing == {} then null else
+        "the nodes differ in \(if .is_partial then "more than " else "" end)\([.differing[]] | add | rows) of "
+        + (.differing | keys | list) + (if .errors == [] then "" else " (\(.errors | list))" end) end),
+      skipped: (if .skipped == [] then null else
+        "rows may be missing from \(.skipped | list), which could not be compared" end)
+    } end' "$@"
+}
+
+# == describe-losses.sql
+
+# Takes the losses that rows.sh describes, and defines what they explain. The transactions that Spock has discarded,
+# for example because they updated a missing row, count as lost too.
+# Writes: temporary tables
+sql_describe_losses() {
+  fill_sql "$@" <<'SQL'
+    CREATE TEMP TABLE losses AS
+    SELECT node, origin IS NULL AS is_copy, node_id AS origin_id, to_timestamp(after) AS after,
+      to_timestamp(coalesce(before, max(reached) OVER (PARTITION BY origin))) AS before
+    FROM jsonb_to_recordset(:'losses') AS (node text, origin text, after float8, before float8, reached float8)
+    LEFT JOIN spock.node ON node_name = origin;
+    DELETE FROM losses WHERE after >= before;
+
+    CREATE TEMP TABLE discarded (node text, origin_id oid, at timestamptz, deleted_from text);
+    CREATE INDEX ON discarded (node, at);
+    CREATE FUNCTION pg_temp.load_discarded() RETURNS void LANGUAGE sql AS $$
+      TRUNCATE discarded;
+      INSERT INTO discarded SELECT node, line.* FROM pg_temp.ask($sql$
+        SELECT DISTINCT remote_origin, remote_commit_ts, CASE operation WHEN 'DELETE'
+          THEN to_regclass(quote_ident(table_schema) || '.' || quote_ident(table_name))::text END AS deleted_from
+        FROM spock.exception_log $sql$),
+        jsonb_to_record(answer) AS line (remote_origin oid, remote_commit_ts timestamptz, deleted_from text) $$;
+
+    CREATE FUNCTION pg_temp.is_copy(node text) RETURNS boolean LANGUAGE sql AS $$
+      SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND is_copy) $$;
+
+    CREATE FUNCTION pg_temp.has_missed(node text, origin_id oid, at timestamptz) RETURNS boolean LANGUAGE sql AS $$
+      SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND (is_copy OR origin_id = $2 AND $3 > after AND $3 <= before))
+        OR EXISTS (SELECT FROM discarded WHERE node = $1 AND origin_id = $2 AND at = $3) $$;
+
+    -- Whether a node has missed a transaction that may have deleted a row of this age. A copy's own rows came later.
+    CREATE FUNCTION pg_temp.may_have_missed_delete(node text, name text, at timestamptz, is_own boolean) RETURNS boolean
+    LANGUAGE sql AS $$
+      SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND CASE WHEN is_copy THEN NOT $4 ELSE before > $3 END)
+        OR EXISTS (SELECT FROM discarded WHERE node = $1 AND deleted_from = $2 AND at > $3) $$;
+SQL
+}
+
+# == describe-tables.sql
+
+# Lists the tables that every node replicates to all the others in the same way, and as `skipped` those that only some do.
+#   keys, others   its columns. In a table without a key, all columns are keys. Without updates, the others may differ
+#   filter         what the row filters of all nodes let through
+#   has_deletes    a row that one node lacks must not exist on any other
+# Writes: temporary tables
+sql_describe_tables() {
+  cat <<'SQL'
+    CREATE TEMP TABLE descriptions AS SELECT answer->>'name' AS name, answer FROM pg_temp.ask($sql$
+      WITH members AS (
+          SELECT * FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
+          WHERE set_name::text IN (SELECT unnest(sub_replication_sets) FROM spock.subscription)),
+        tables AS (
+          SELECT set_reloid AS id, bool_or(replicate_update) AS has_updates, bool_or(replicate_delete) AS has_deletes,
+            CASE WHEN every(set_row_filter IS NOT NULL)
+              THEN string_agg(pg_get_expr(set_row_filter, set_reloid), ' OR ') END AS filter
+          FROM members GROUP BY 1 HAVING bool_or(replicate_insert))
+      SELECT id::text AS name, filter, greatest(reltuples, relpages * 20) AS size,
+        jsonb_build_object('has_updates', has_updates, 'has_deletes', has_deletes, 'has_key', indkey IS NOT NULL,
+          'keys', keys, 'others', coalesce(others, '{}')) AS shape
+      FROM tables JOIN pg_class ON oid = id AND relkind = 'r'
+      LEFT JOIN pg_index ON indrelid = id AND CASE relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END,
+      LATERAL (
+        SELECT array_agg(quote_ident(attname) ORDER BY attname) FILTER (WHERE is_key) AS keys,
+          array_agg(quote_ident(attname) ORDER BY attname) FILTER (WHERE NOT is_key) AS others
+        FROM pg_attribute, coalesce(attnum = ANY (indkey[:indnkeyatts - 1]), true) AS is_key
+        WHERE attrelid = id AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
+          AND EXISTS (SELECT FROM members WHERE set_reloid = id AND coalesce(attname = ANY (set_att_list), true))
+      ) AS columns
+      WHERE relnamespace::regnamespace::text NOT IN ('spock', 'plan_recovery') AND keys IS NOT NULL $sql$);
+
+    -- A filter sees only the key of a deleted row, so it may hold the delete back.
+    CREATE TEMP TABLE tables AS
+    SELECT name, keys, others, has_key, has_updates, coalesce(filter, 'true') AS filter,
+      has_deletes AND has_key AND filter IS NULL AS has_deletes, size
+    FROM (
+      SELECT name, answer->'shape' AS shape, max((answer->'size')::numeric) AS size,
+        string_agg(DISTINCT '(' || (answer->>'filter') || ')', ' AND ') AS filter
+      FROM descriptions GROUP BY 1, 2 HAVING count(*) = (SELECT count(*) FROM nodes)) AS alike,
+      jsonb_to_record(shape) AS (keys text[], others text[], has_key boolean, has_updates boolean, has_deletes boolean);
+    CREATE TEMP TABLE skipped AS SELECT name FROM descriptions EXCEPT SELECT name FROM tables;
+SQL
+}
+
+# == find-differences.sql
+
+# Defines `compare`, which fills `differences` with the rows that replication will not make equal.
+#
+# The nodes first compare checksums of buckets of about 100 rows. The rows of the buckets that differ are then read three
+# times, and the nodes catch up in between. A change that was merely on its way has arrived by then. So a row counts only
+# if it differs each time, and one node's version of it has not moved.
+# Writes: temporary tables
+sql_find_differences() {
+  cat <<'SQL'
+    CREATE TEMP TABLE readings (round int, node text, key text, copy bigint, hash text, others text, is_shared boolean,
+      origin_id oid, is_own boolean, is_replayed boolean, at timestamptz, address text);
+    CREATE INDEX ON readings USING hash (key);
+    CREATE TEMP TABLE differences (name text, key text, node text, action text, others text, at timestamptz,
+      address text);
+    CREATE TEMP TABLE repairs (node text, action text, rows bigint, error text);
+    CREATE TEMP TABLE inserted (name text, key text, node text);
+    CREATE INDEX ON inserted USING hash (key);
+
+    -- The SQL for the values of these columns as a list of literals.
+    CREATE FUNCTION pg_temp.list_values(columns text[]) RETURNS text LANGUAGE sql AS $$
+      SELECT format('array_to_string(ARRAY[%s]::text[], %L)', string_agg(format('quote_nullable(%s)', name), ', '), ', ')
+      FROM unnest(columns) AS name $$;
+
+    -- The query for a table's rows. Rows without a key are counted, which needs an end.
+    CREATE FUNCTION pg_temp.select_rows(t tables) RETURNS text LANGUAGE sql AS $$
+      SELECT format($sql$
+        SELECT *, abs(hashtext(key) %% %s) AS bucket, CASE WHEN %L THEN hashtextextended(others, 0) ELSE 0 END AS hash
+        FROM (SELECT %s AS key, %s AS others, coalesce(%s, false) AS is_shared, xmin AS xid, ctid AS tid
+          FROM ONLY %s WHERE %L OR coalesce(pg_xact_commit_timestamp(xmin) <= %L, true)) AS rows $sql$,
+        (t.size / 100 + 1)::int, t.has_updates, pg_temp.list_values(t.keys), pg_temp.list_values(t.others), t.filter,
+        t.name, t.has_key, current_setting('plan.cutoff')) $$;
+
+    -- Reads the rows that meet a condition, and returns the keys on which the nodes differ. Identical rows are numbered.
+    -- Those that a node has applied twice, or that another has missed, come last.
+    CREATE FUNCTION pg_temp.read_rows(t tables, number int, condition text) RETURNS text[] LANGUAGE sql AS $$
+      WITH rows AS (
+        SELECT node, line.*, CASE roident WHEN 0 THEN id ELSE roident END AS origin_id,
+          xid <> min(xid) OVER (PARTITION BY node, key, at) AS is_replayed
+        FROM pg_temp.ask(format($sql$
+          SELECT key, hash, CASE WHEN %L THEN others END AS others, is_shared, xid, tid, roident,
+            coalesce(timestamp, '2000-01-02') AS at
+          FROM (%s) AS rows, pg_xact_commit_timestamp_origin(xid) WHERE %s $sql$,
+          number = 3, pg_temp.select_rows(t), condition)) JOIN nodes ON name = node,
+        jsonb_to_record(answer) AS line (key text, hash text, others text, is_shared boolean, xid bigint, tid text,
+          roident oid, at timestamptz))
+      INSERT INTO readings
+      SELECT number, node, key, row_number() OVER copies, hash, others, is_shared, origin_id, roident = 0, is_replayed,
+        at, format('ctid = %L AND xmin = %L', tid, xid)
+      FROM rows WINDOW copies AS (PARTITION BY node, key ORDER BY is_replayed, NOT t.has_key AND EXISTS (
+        SELECT FROM nodes WHERE NOT pg_temp.is_copy(name) AND pg_temp.has_missed(name, origin_id, at)), at, tid);
+
+      SELECT array_agg(DISTINCT key) FROM (
+        SELECT key FROM readings WHERE round = number GROUP BY key, copy
+        HAVING every(is_shared) AND (count(*) < (SELECT count(*) FROM nodes) OR min(hash) <> max(hash))) AS keys $$;
+
+    -- Decides what each node has to do about these keys. A row has been deleted if a node lacks it without having
+    -- missed it. Otherwise its latest version counts, except that a copy has stamped its rows with the time of copying.
+    CREATE FUNCTION pg_temp.judge_rows(t tables, keys text[]) RETURNS void LANGUAGE sql AS $$
+      WITH latest AS (
+          SELECT DISTINCT ON (key, copy) * FROM readings WHERE round = 3 AND key IN (SELECT unnest(keys))
+          ORDER BY key, copy, pg_temp.is_copy(node), at DESC),
+        states AS (
+          SELECT name AS node, latest.key, latest.copy, latest.others, latest.at, own, own.hash IS NULL AS is_absent,
+            own.hash = latest.hash AS is_current,
+            ARRAY(SELECT r.address FROM readings r WHERE (r.node, r.key, r.copy) = (name, latest.key, latest.copy))
+              IN ('{}', ARRAY[own.address, own.address, own.address]) AS is_unmoved,
+            -- A delete may have overtaken the repair that has inserted the row.
+            EXISTS (SELECT FROM inserted i WHERE (i.name, i.key, i.node) = (t.name, latest.key, nodes.name))
+              AS is_inserted,
+            EXISTS (SELECT FROM readings r WHERE (r.node, r.key, r.copy) = (name, latest.key, 1)) AS has_first_copy,
+            EXISTS (SELECT FROM readings r WHERE (r.key, r.copy) = (latest.key, latest.copy)
+              AND (own.hash IS NULL OR r.at > own.at OR pg_temp.is_copy(name))
+              AND pg_temp.has_missed(name, r.origin_id, r.at)) AS has_missed
+          FROM latest CROSS JOIN nodes
+          LEFT JOIN readings own ON (own.round, own.node, own.key, own.copy) = (3, name, latest.key, latest.copy)),
+        verdicts AS (
+          SELECT *, bool_or(is_absent AND is_unmoved AND NOT has_missed) OVER row AS is_deleted,
+            every(is_absent OR is_inserted OR pg_temp.may_have_missed_delete(node, t.name, (own).at, (own).is_own))
+              OVER row AS is_delete_explained,
+            every(has_first_copy) OVER row AS is_surplus
+          FROM states WINDOW row AS (PARTITION BY key, copy))
+      INSERT INTO differences SELECT t.name, key, node, action, others, at, (own).address
+      FROM verdicts, LATERAL (SELECT CASE
+        WHEN is_deleted AND is_absent THEN NULL
+        WHEN is_deleted AND t.has_deletes THEN CASE WHEN is_delete_explained THEN 'delete' ELSE 'unexplained' END
+        -- Spock applies transactions twice if both ends have crashed, and so does a node that is copied under load.
+        WHEN is_deleted THEN CASE WHEN is_surplus AND ((own).is_replayed OR pg_temp.is_copy(node)) THEN 'delete' END
+        WHEN is_current OR NOT is_unmoved THEN NULL
+        WHEN has_missed THEN CASE WHEN is_absent THEN 'insert' ELSE 'update' END
+        WHEN t.has_deletes THEN 'unexplained' END AS action) AS decision
+      WHERE action IS NOT NULL $$;
+
+    -- It takes 20,000 buckets at a time, which limits the temporary files.
+    CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE buckets int[]; keys text[];
+    BEGIN
+      SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
+        SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format(
+          'SELECT bucket, sum(hashtextextended(key, hash)) FROM (%s) AS rows WHERE is_shared GROUP BY 1',
+          pg_temp.select_rows(t)))
+        GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
+      IF buckets IS NULL THEN RETURN; END IF;
+      IF cardinality(buckets) > 20000 AND t.has_deletes THEN
+        INSERT INTO differences (name, action) VALUES (t.name, 'more');
+      ELSIF cardinality(buckets) > 20000 THEN
+        INSERT INTO skipped VALUES (t.name); -- each node may have purged it at another time
+      END IF;
+
+      TRUNCATE readings;
+      keys := pg_temp.read_rows(t, 1, format('bucket = ANY (%L::int[])', buckets[:20000]));
+      FOR number IN 2..3 LOOP
+        IF keys IS NULL THEN RETURN; END IF;
+        PERFORM pg_temp.catch_up();
+        PERFORM pg_temp.load_discarded();
+        keys := pg_temp.read_rows(t, number, format('key = ANY (%L::text[])', keys));
+      END LOOP;
+      ANALYZE readings;
+      PERFORM pg_temp.judge_rows(t, keys);
+    END $$;
+
+    CREATE FUNCTION pg_temp.compare() RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE t tables; reported timestamptz := clock_timestamp();
+    BEGIN
+      TRUNCATE differences;
+      PERFORM set_config('plan.cutoff', to_jsonb(clock_timestamp()) #>> '{}', false);
+      PERFORM pg_temp.catch_up();
+      FOR t IN SELECT * FROM tables ORDER BY name LOOP
+        IF clock_timestamp() > reported + interval '20 s' THEN
+          RAISE INFO '%', t.name;
+          reported := clock_timestamp();
+        END IF;
+        PERFORM pg_temp.compare_table(t);
+      END LOOP;
+    END $$;
+
+    SELECT pg_temp.compare();
+SQL
+}
+
+# == repair-differences.sql
+
+# Repairs the explained differences and compares again, because Spock may have discarded more in the meantime.
+#
+# A row gets its original commit time, so that a later change still wins against it. It also gets an origin, so that Spock
+# does not replicate it. Triggers stay off, as they do for Spock. A row that has changed since it was read is left alone.
+# Writes: INSERT, UPDATE and DELETE on the nodes that have missed them, and the old rows to plan_recovery.replaced_rows
+sql_repair_differences() {
+  cat <<'SQL'
+    CREATE FUNCTION pg_temp.write_statement(d differences, t tables) RETURNS text LANGUAGE sql AS $$
+      SELECT CASE WHEN d.action <> 'insert' THEN format(
+          'INSERT INTO plan_recovery.replaced_rows SELECT now(), %L, to_jsonb(t.*) FROM ONLY %1$s AS t WHERE %s; ',
+          t.name, d.address) ELSE '' END
+        || CASE d.action
+          WHEN 'insert' THEN format('INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE VALUES (%s)',
+            t.name, array_to_string(t.keys || t.others, ', '), concat_ws(', ', d.key, nullif(d.others, '')))
+          WHEN 'update' THEN format('UPDATE ONLY %s SET (%s) = ROW(%s) WHERE %s',
+            t.name, array_to_string(t.others, ', '), d.others, d.address)
+          ELSE format('DELETE FROM ONLY %s WHERE %s', t.name, d.address) END $$;
+
+    -- The rows of one commit go into one transaction again. Deletes come first, because they may free a unique value.
+    CREATE FUNCTION pg_temp.repair_node(target text) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE batch record;
+    BEGIN
+      PERFORM pg_temp.execute(target, $sql$
+        SET spock.enable_ddl_replication = off; SET session_replication_role = replica;
+        DO $do$ BEGIN
+          IF pg_replication_origin_oid('plan_recovery') IS NULL THEN
+            PERFORM pg_replication_origin_create('plan_recovery');
+          END IF;
+          PERFORM pg_replication_origin_session_setup('plan_recovery');
+        END $do$ $sql$);
+      IF EXISTS (SELECT FROM differences WHERE node = target AND action IN ('update', 'delete')) THEN
+        PERFORM pg_temp.execute(target, 'CREATE SCHEMA IF NOT EXISTS plan_recovery;
+          CREATE TABLE IF NOT EXISTS plan_recovery.replaced_rows (at timestamptz, table_name text, old_row jsonb)');
+      END IF;
+      FOR batch IN
+        SELECT CASE WHEN action <> 'delete' THEN at END AS at, array_agg(action) AS actions,
+          string_agg(pg_temp.write_statement(d, t), '; ' ORDER BY action DESC) AS statements
+        FROM differences d JOIN tables t USING (name) WHERE node = target AND action IN ('insert', 'update', 'delete')
+        GROUP BY 1 ORDER BY 1 NULLS FIRST
+      LOOP
+        BEGIN
+          PERFORM pg_temp.execute(target, format('SELECT pg_replication_origin_xact_setup(%L, %L); %s',
+            '0/0', coalesce(batch.at, clock_timestamp()), batch.statements));
+          INSERT INTO repairs SELECT target, action, count(*) FROM unnest(batch.actions) AS action GROUP BY 2;
+        EXCEPTION WHEN OTHERS THEN
+          INSERT INTO repairs (node, error) VALUES (target, SQLERRM);
+        END;
+      END LOOP;
+      PERFORM pg_temp.execute(target, $sql$ DO $do$ BEGIN
+        PERFORM pg_replication_origin_session_reset();
+        PERFORM pg_replication_origin_drop('plan_recovery');
+      END $do$ $sql$);
+    END $$;
+
+    DO $$ DECLARE repaired bigint;
+    BEGIN
+      FOR round IN 1..10 LOOP
+        DELETE FROM repairs WHERE error IS NOT NULL;
+        repaired := count(*) FROM repairs;
+        PERFORM pg_temp.repair_node(name) FROM nodes
+        WHERE name IN (SELECT node FROM differences WHERE action IN ('insert', 'update', 'delete'));
+        INSERT INTO inserted SELECT name, key, node FROM differences WHERE action = 'insert';
+        EXIT WHEN repaired = count(action) FROM repairs;
+        PERFORM pg_temp.compare();
+      END LOOP;
+    END $$;
+SQL
+}
+
+# == report-differences.sql
+
+# Returns the result of a comparison:
+#   repaired, pending   [{node, action, rows}] that have been repaired, and that can be
+#   differing           {TABLE: ROWS} that still differ. If `is_partial`, there are more
+#   errors              why a repair has failed
+#   skipped             the tables that could not be compared, if a node may have missed changes to them
+sql_report_differences() {
+  cat <<'SQL'
+    SELECT jsonb_build_object(
+      'repaired', ARRAY(SELECT jsonb_build_object('node', node, 'action', action, 'rows', sum(rows))
+        FROM repairs WHERE error IS NULL GROUP BY node, action),
+      'pending', ARRAY(SELECT jsonb_build_object('node', node, 'action', action, 'rows', count(*))
+        FROM differences WHERE action IN ('insert', 'update', 'delete') GROUP BY node, action),
+      'differing', (SELECT coalesce(jsonb_object_agg(name, rows), '{}')
+        FROM (SELECT name, count(DISTINCT key) FILTER (WHERE action <> 'more') AS rows FROM differences GROUP BY 1) AS t),
+      'is_partial', EXISTS (SELECT FROM differences WHERE action = 'more'),
+      'errors', ARRAY(SELECT DISTINCT format('%s on %s', error, node) FROM repairs WHERE error IS NOT NULL),
+      'skipped', ARRAY(SELECT DISTINCT name FROM skipped WHERE EXISTS (SELECT FROM losses WHERE NOT is_copy) ORDER BY 1))
+SQL
+}
+
+# ==== 12. Promotion ===================================================================================================
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
-# State in plan-recovery/, on disk or in etcd: quarantine
+# State in plan-recovery/, on disk or in etcd: holds, quarantine
+
+# == promotion-hold.sh
+# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+#
+# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
+# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
+# Ends the hold of a node that has a primary again, or no longer exists.
+drop_hold() {
+  local scope="$1"
+  local name leader
+  name=$(get_hold_name)
+  leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
+  # Rarely: a held node has been removed from its database
+  # Change: etcdctl del /patroni/<node>/leader
+  if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
+  forget_hold "${scope}"
+}
+
+# Ends the holds of these nodes of a database, which have just been removed.
+drop_holds() {
+  local database="$1" nodes="$2"
+  local node
+  for node in ${nodes//,/ }; do
+    if [[ -e "plan-recovery/holds/${database}:${node}" ]]; then drop_hold "${database}:${node}"; fi
+  done
+}
+
+forget_hold() {
+  local scope="$1"
+  # Change: etcdctl del plan-recovery/holds/<node>
+  run etcdctl_timed del "plan-recovery/holds/${scope}"
+  run rm -f -- "plan-recovery/holds/${scope}"
+}
 
 # == quarantine.sh
 # Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
@@ -2074,12 +2666,12 @@ get_quarantined_instances() {
     | select($record and $record.created_at == .created_at) | . + $record'
 }
 
-# ==== 12. Replacement =================================================================================================
+# ==== 13. Replacement =================================================================================================
 # Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
 # surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
 #
 # Sets: ADDITIONS, DATABASES, JOBS
-# State in plan-recovery/, on disk or in etcd: closed, repairs, restore, retired
+# State in plan-recovery/, on disk or in etcd: closed, restore, retired
 
 # == completion.sh
 # Completes a node that the Control Plane has copied or restored. Its copy subscribes only to the default replication
@@ -2095,7 +2687,6 @@ complete_node() {
   close_gaps "${database}" "${node}" extension,set,table
   copy_own_sets "${database}" "${node}"
   close_gaps "${database}" "${node}" subscription
-  drop_repeated_rows "${database}" "${node}"
   restore_sequences "${database}" "${node}"
   close_gaps "${database}" "${node}" view
   report_uncopied_data "${database}" "${node}"
@@ -2114,15 +2705,6 @@ probe_comparison() {
 read_comparison() {
   local node="$1" filter="$2"
   jq -r "${filter}" "${SCRATCH}/comparison-${node}.json"
-}
-
-# Prints the answer of the primary of a node in the comparison, or null.
-ask_node() {
-  local database="$1" node="$2" target="$3" sql="$4"
-  local name instance
-  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  instance=$(read_comparison "${node}" ".profiles[\"${target}\"].instance")
-  ask_instance "${database}" "${instance}" "${name}" "${sql}"
 }
 
 # Runs statements on the primary of a node in the comparison.
@@ -2209,35 +2791,6 @@ wait_until_received() {
   fi
 }
 
-# Under load, the Control Plane lets a third node resume a little before the point at which the source was copied. In a
-# table without a key, those rows arrive twice.
-drop_repeated_rows() {
-  local database="$1" node="$2"
-  local source others provider sql repeated surplus='null'
-  source=$(read_comparison "${node}" '.profiles[.rebuilt].source // empty')
-  others=$(read_comparison "${node}" '.profiles[.rebuilt] | (.subscriptions | keys) - [.source] | .[]')
-  if [[ -z "${source}" || -z "${others}" ]]; then return 0; fi
-  for provider in ${others}; do
-    wait_until_received "${database}" "${node}" "${node}" "${provider}"
-    wait_until_received "${database}" "${node}" "${source}" "${provider}"
-  done
-  sql=$(sql_find_repeated_rows)
-  repeated=$(ask_node "${database}" "${node}" "${node}" "${sql}")
-  if jq -e '.tables == {}' <<<"${repeated}" >/dev/null; then return 0; fi
-  if [[ "${repeated}" != 'null' ]]; then
-    sql=$(sql_count_surplus_rows repeated="${repeated}")
-    surplus=$(ask_node "${database}" "${node}" "${source}" "${sql}")
-  fi
-  if [[ "${surplus}" == 'null' ]]; then
-    add_repair_note "${database}" "could not tell whether ${node} has got rows twice in its tables without a key"
-  elif [[ "${surplus}" != '[]' ]]; then
-    info "Deleting the rows that node ${node} of database ${database} has received twice"
-    sql=$(sql_delete_surplus_rows surplus="${surplus}")
-    # Irreversible: psql DELETE FROM ONLY ... (on the rebuilt node: rows that it has more often than its source)
-    change_node "${database}" "${node}" "${node}" "${sql}"
-  fi
-}
-
 restore_sequences() {
   local database="$1" node="$2"
   local sequences sequence sql
@@ -2253,15 +2806,55 @@ restore_sequences() {
 # Says what no other node could give to a copy.
 report_uncopied_data() {
   local database="$1" node="$2"
-  local sql discarded findings kind text
-  sql=$(sql_discarded_changes)
-  discarded=$(ask_node "${database}" "${node}" "${node}" "${sql}")
-  findings=$(jq_describe_uncopied_data -r --argjson discarded "${discarded}" "${SCRATCH}/comparison-${node}.json")
+  local findings kind text
+  findings=$(jq_describe_uncopied_data -r "${SCRATCH}/comparison-${node}.json")
   if [[ -z "${findings}" ]]; then return 0; fi
   while read -r kind text; do
     warn "database ${database}: ${text}"
     if [[ "${kind}" == 'repair' ]]; then add_repair_note "${database}" "${text}"; fi
   done <<<"${findings}"
+}
+
+# Under load, the Control Plane's copy overlaps with the first changes from a third node, and an update can lose against a
+# row that has just been copied. Verification reports whatever still differs afterwards.
+repair_copies() {
+  local database="$1" copied="$2"
+  local node nodes losses
+  nodes=$(jq -c '[.spec.nodes[].name]' "${SCRATCH}/completion.json")
+  losses=$(for node in ${copied}; do
+    read_comparison "${node}" 'select(.profiles[.rebuilt].source) | {node: .rebuilt}'
+  done | jq -sc .)
+  if [[ "${losses}" != '[]' ]]; then repair_rows "${database}" "${nodes}" "${losses}" >/dev/null; fi
+}
+
+# == disk-space.sh
+# Checks that a copy will fit. A full disk stops Postgres, but these are estimates, so they only warn.
+
+# Prints the result of sql_disk_usage with the `id` of each primary that answers, as an array.
+get_disk_usage() {
+  local database="$1"
+  local directory instances instance sql
+  directory=$(get_database_directory "${database}")
+  instances=$(jq -r '.instances[]? | select(.postgres.role == "primary").id' "${directory}/database.json")
+  # Change: psql CREATE TEMP TABLE disk (for the output of df, even in a dry run)
+  sql=$(sql_disk_usage)
+  for instance in ${instances}; do
+    ask_instance "${database}" "${instance}" postgres "${sql}" | jq -c --arg id "${instance}" 'objects | .id = $id'
+  done | jq -sc .
+}
+
+# A survivor keeps all of its WAL from the start of a copy until the new node has caught up.
+check_room_for_wal() {
+  local database="$1"
+  local usage findings finding
+  usage=$(get_disk_usage "${database}")
+  if [[ "${usage}" == '[]' ]]; then
+    warn "could not check the free disk space of the surviving nodes of ${database}"
+    return 0
+  fi
+  findings=$(jq_find_full_disks -r <<<"${usage}")
+  if [[ -z "${findings}" ]]; then return 0; fi
+  while read -r finding; do warn "${finding}"; done <<<"${findings}"
 }
 
 # == opening.sh
@@ -2368,6 +2961,7 @@ materialized views of ${nodes//$'\n'/, } yourself"
     return 0
   fi
   for node in ${nodes}; do complete_node "${database}" "${node}"; done
+  repair_copies "${database}" "${nodes}"
 }
 
 # Writes opening.json.
@@ -2406,77 +3000,6 @@ forget_closed_nodes() {
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --arg hosts "${complete_hosts}" \
     'del(.closed, (select(.update.kind == "opening") | .update), .hosts[$hosts / "," | .[]])'
-}
-
-# == progress.sh
-# Finds out whether the surviving Spock nodes received the same transactions from a lost node. Spock does not
-# forward changes, so what only one survivor received never reaches the others.
-
-# Prints {node, progress} for each given node. The progress is null if the node could not be queried.
-get_survivor_progress() {
-  local database="$1" database_file="$2" nodes=("${@:3}")
-  local sql name node primary progress
-  sql=$(sql_progress)
-  name=$(jq -r .spec.database_name "${database_file}")
-  for node in "${nodes[@]}"; do
-    primary=$(jq -r --arg node "${node}" \
-      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
-    if [[ -z "${primary}" ]]; then
-      progress='null'
-    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" \
-      2>"${SCRATCH}/query-error"); then
-      warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
-      progress='null'
-    fi
-    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
-  done
-}
-
-# Prints ready if every node in the request has a primary on one of the request's hosts.
-probe_primaries() {
-  local database="$1" request_file="$2"
-  get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null \
-    || echo unknown
-}
-
-# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
-compare_survivors() {
-  local database="$1"
-  local directory lost_nodes
-  local -a survivors
-  directory=$(get_database_directory "${database}")
-  get_database "${database}" >"${directory}/status.json"
-  mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
-  lost_nodes=$(get_dropped_nodes "${directory}")
-
-  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
-    jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: []}'
-  else
-    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
-      | jq_compare_progress -sc --arg lost "${lost_nodes}"
-  fi >"${directory}/comparison.json"
-}
-
-# Reports every difference between survivors, and exits unless the operator has accepted all of them.
-require_equal_survivors() {
-  local databases=("$@")
-  local database directory findings finding unconfirmed='' affected=''
-  for database in "${databases[@]}"; do
-    directory=$(get_database_directory "${database}")
-    compare_survivors "${database}"
-    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
-    if [[ -z "${findings}" ]]; then continue; fi
-    while read -r finding; do
-      warn "database ${database}: ${finding}"
-    done <<<"${findings}"
-    affected+="${affected:+,}${database}"
-    is_listed "${database}" "${OPTIONS['--accept-divergence']:-}" || unconfirmed+="${unconfirmed:+, }${database}"
-  done
-  if [[ -n "${unconfirmed}" ]]; then
-    die 78 "the surviving nodes of ${unconfirmed} may hold different rows, and replication will not repair that" \
-      "bring the lost disk back if you can. Otherwise add --accept-divergence ${affected}, and afterwards copy the \
-missing rows from the most complete node with pgEdge ACE (table-diff, then table-repair)"
-  fi
 }
 
 # == re-add.sh
@@ -2576,7 +3099,9 @@ has_nodes_to_copy() {
 require_safe_copies() {
   local database copied=''
   for database in "${ADDITIONS[@]}"; do
-    if has_nodes_to_copy "${database}"; then copied+="${copied:+, }${database}"; fi
+    if ! has_nodes_to_copy "${database}"; then continue; fi
+    copied+="${copied:+, }${database}"
+    check_room_for_wal "${database}"
   done
   for database in "${RESTORATIONS[@]}"; do
     if has_nodes_to_follow "${database}"; then copied+="${copied:+, }${database}"; fi
@@ -2811,12 +3336,13 @@ build_removal_request() {
 # Adds an entry to record.json for each host that is leaving.
 plan_removal_record() {
   local database="$1"
-  local directory hosts voters record
+  local directory hosts voters size record
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
   voters=$(get_voters)
   get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
-  record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg voters "${voters}" \
+  size=$(get_disk_usage "${database}" | jq 'map(.size) | max')
+  record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg voters "${voters}" --argjson size "${size}" \
     "${directory}"/{with-ports,database,comparison,record}.json)
   echo "${record}" >"${directory}/record.json"
 }
@@ -2846,28 +3372,23 @@ describe_removal() {
 
 remove_database_hosts() {
   local database="$1"
-  local directory hosts others findings
+  local directory hosts others nodes
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
   if [[ ! -e "${directory}/comparison.json" ]]; then
     wait_for_primaries "${database}"
-    require_equal_survivors "${database}"
+    require_comparable_survivors "${database}"
   fi
   others=$(select_lost_hosts "${hosts}")
   require_hosts_down "${others}"
-  findings=$(jq -r '.findings[]' "${directory}/comparison.json")
-  if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
+  converge_survivors "${database}"
   plan_removal_record "${database}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
   update_database "${database}" removal "remove_host=${hosts//,/'&remove_host='}"
   edit_removal_record "${database}" 'del(.update)'
-}
-
-# Verification repeats the note until the operator deletes its file.
-add_repair_note() {
-  local database="$1" note="$2"
-  run mkdir -p -- plan-recovery/repairs
-  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
+  nodes=$(get_dropped_nodes "${directory}")
+  # When: a dropped node had replicas
+  drop_holds "${database}" "${nodes}"
 }
 
 # == repositories.sh
@@ -2967,6 +3488,119 @@ has_nodes_to_follow() {
   jq -ne --arg registered "${REGISTERED_HOSTS}" 'input.spec.nodes[0].name as $restored
     | any(input.request.spec.nodes[] | select(.name != $restored).host_ids[]; IN($registered / "\n" | .[]))' \
     "${directory}"/{creation,order}.json >/dev/null
+}
+
+# == survivors.sh
+# Makes the surviving Spock nodes equal before a lost node is removed. Spock does not forward changes, so what only one
+# survivor has received would never reach the others.
+
+# Prints {node, progress} for each given node. The progress is null if the node could not be queried.
+get_survivor_progress() {
+  local database="$1" database_file="$2" nodes=("${@:3}")
+  local sql name node primary progress
+  sql=$(sql_progress)
+  name=$(jq -r .spec.database_name "${database_file}")
+  for node in "${nodes[@]}"; do
+    primary=$(jq -r --arg node "${node}" \
+      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
+    if [[ -z "${primary}" ]]; then
+      progress='null'
+    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" \
+      2>"${SCRATCH}/query-error"); then
+      warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
+      progress='null'
+    fi
+    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
+  done
+}
+
+# Prints ready if every node in the request has a primary on one of the request's hosts.
+probe_primaries() {
+  local database="$1" request_file="$2"
+  get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null \
+    || echo unknown
+}
+
+# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
+compare_survivors() {
+  local database="$1"
+  local directory lost_nodes is_repaired=true
+  local -a survivors
+  directory=$(get_database_directory "${database}")
+  get_database "${database}" >"${directory}/status.json"
+  mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
+  lost_nodes=$(get_dropped_nodes "${directory}")
+  if is_divergence_accepted "${database}"; then is_repaired=false; fi
+
+  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
+    jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: [], losses: []}'
+  else
+    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
+      | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson is_repaired "${is_repaired}"
+  fi >"${directory}/comparison.json"
+}
+
+# Reports every difference between survivors. Exits if one can neither be repaired nor has been accepted.
+require_comparable_survivors() {
+  local databases=("$@")
+  local database directory findings finding unknown=''
+  for database in "${databases[@]}"; do
+    directory=$(get_database_directory "${database}")
+    compare_survivors "${database}"
+    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    if [[ -z "${findings}" ]]; then continue; fi
+    while read -r finding; do info "Database ${database}: ${finding}"; done <<<"${findings}"
+    if is_divergence_accepted "${database}"; then
+      report_accepted_divergence "${database}"
+    elif jq -e '.losses == null' "${directory}/comparison.json" >/dev/null; then
+      unknown+="${unknown:+,}${database}"
+    else
+      info "Before the removal, each surviving node of ${database} gets the rows that it has missed"
+    fi
+  done
+  if [[ -n "${unknown}" ]]; then
+    die 78 "the surviving nodes of ${unknown//,/, } may hold different rows, and replication will not repair that" \
+      "start the nodes that do not answer, then run this script again. To go on regardless, add --accept-divergence ${unknown}"
+  fi
+}
+
+is_divergence_accepted() {
+  local database="$1"
+  is_listed "${database}" "${OPTIONS['--accept-divergence']:-}"
+}
+
+report_accepted_divergence() {
+  local database="$1"
+  local directory nodes losses difference
+  directory=$(get_database_directory "${database}")
+  nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
+  losses=$(jq -c '.losses // []' "${directory}/comparison.json")
+  difference=$(compare_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
+  if [[ -n "${difference}" ]]; then warn "database ${database}: ${difference}. You have accepted that"; fi
+}
+
+# The lost node's name is needed to tell which rows were its own, so this comes before the removal.
+converge_survivors() {
+  local database="$1"
+  local directory nodes findings losses recorded difference
+  directory=$(get_database_directory "${database}")
+  nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
+  # A node that is copied later would inherit a loss that nothing records for it.
+  if is_divergence_accepted "${database}" || jq -e 'length == 1' <<<"${nodes}" >/dev/null; then
+    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
+    forget_losses "${database}"
+    return
+  fi
+  losses=$(jq -c .losses "${directory}/comparison.json")
+  recorded=$(get_losses "${database}") || die_unreadable "${database}"
+  if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
+  # When: a surviving node has missed commits
+  difference=$(repair_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
+  if [[ -n "${difference}" ]]; then
+    die 78 "database ${database} has not been repaired: ${difference}" \
+      "run this script again, or see Repairing a node in databases.md. To go on regardless, add --accept-divergence ${database}"
+  fi
 }
 
 # == updates.sh
@@ -3201,7 +3835,9 @@ jq_build_first_update() {
 # == compare-progress.jq
 
 # Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
-#   source_node   a survivor that has everything the others received from the lost nodes, or null
+#   source_node   a survivor that has everything the others received from the lost nodes. If none has, it is
+#                 any when the database $is_repaired, or else null
+#   losses        what each of the others has missed, or null if that is unknown
 #   findings      a sentence for each lost node on which the survivors differ or could not be compared
 jq_compare_progress() {
   jq '
@@ -3214,22 +3850,26 @@ jq_compare_progress() {
         (map(.lsn) | max) as $highest | [.[] | select(.lsn == $highest).last_applied | values] as $last
         | map(select(.lsn == $highest or IN(.last_applied; $last[])))
       end;
+    def describe_loss($origin; $complete): {node, $origin, after: (.received_at_least // 0 | tonumber),
+      before: ($complete | map(.received_until // 0 | tonumber) | max)};
     def compare($lost):
       map({node} + .progress[$lost] | .lsn = ([.lsn, .recorded_lsn] | max))
       | map(select(.lsn == null)) as $unknown | find_complete as $complete | ($complete | map(.lsn) | max) as $highest
       | def distance: if .lsn < $highest then "\($highest - .lsn) bytes of WAL behind" else "behind" end;
       if $unknown != [] then
-          {incomplete: ., finding: "could not determine how much \($unknown | names) received from \($lost)"}
+          {incomplete: ., is_unknown: true, finding: "could not determine how much \($unknown | names) received from \($lost)"}
         elif $complete != . then
           (. - $complete) as $behind
-          | {incomplete: $behind, finding: (
+          | {incomplete: $behind, losses: ($behind | map(describe_loss($lost; $complete))), finding: (
             "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
             + ($behind | map("\(.node) is \(distance) (last commit \(.committed_at))")
               | join("; ")))}
         else empty end;
 
     [compare($lost / "," | .[])] as $results
-    | {source_node: (map(.node) - [$results[].incomplete[].node])[0], findings: [$results[].finding]}' "$@"
+    | {source_node: ((map(.node) - [$results[].incomplete[].node])[0] // (select($is_repaired) | .[0].node) // null),
+      findings: [$results[].finding],
+      losses: (if any($results[]; .is_unknown) then null else [$results[].losses[]] end)}' "$@"
 }
 
 # == copy-tables.sql
@@ -3241,53 +3881,6 @@ sql_copy_tables() {
     SELECT ARRAY(SELECT spock.sub_add_repset(subscription, each) FROM unnest(sets) AS each),
       ARRAY(SELECT spock.sub_resync_table(subscription, each, truncate => false) FROM unnest(tables) AS each)
     FROM jsonb_to_record(:'order') AS (subscription name, sets name[], tables regclass[])
-SQL
-}
-
-# == count-surplus-rows.sql
-
-# Takes the result of find-repeated-rows.sql on a copy of this node. Returns [{name, hash, surplus}] for the rows that
-# the copy has more often than this node.
-sql_count_surplus_rows() {
-  fill_sql "$@" <<'SQL'
-    SET plan.repeated = :'repeated';
-    DO $$ DECLARE repeated jsonb := current_setting('plan.repeated'); member record; part jsonb; surplus jsonb := '[]';
-    BEGIN
-      FOR member IN SELECT key AS name, value AS counts FROM jsonb_each(repeated->'tables') LOOP
-        EXECUTE format('SELECT jsonb_agg(excess) FROM (
-          SELECT $1 AS name, md5(ROW(t.*)::text) AS hash, ($2->>md5(ROW(t.*)::text))::int - count(*) AS surplus
-          FROM ONLY %s AS t WHERE $2 ? md5(ROW(t.*)::text) AND coalesce(pg_xact_commit_timestamp(xmin) <= $3, true)
-          GROUP BY 2) AS excess WHERE surplus > 0', member.name::regclass)
-        INTO part USING member.name, member.counts, (repeated->>'cutoff')::timestamptz;
-        surplus := surplus || coalesce(part, '[]');
-      END LOOP;
-      PERFORM set_config('plan.surplus', surplus::text, false);
-    END $$;
-    SELECT current_setting('plan.surplus')
-SQL
-}
-
-# == delete-surplus-rows.sql
-
-# Deletes the rows that count-surplus-rows.sql has found. Deletes in a table without a key do not replicate.
-# Writes: DELETE, on this node only
-sql_delete_surplus_rows() {
-  fill_sql "$@" <<'SQL'
-    SET plan.surplus = :'surplus';
-    SET session_replication_role = replica;
-    DO $$ DECLARE member record;
-    BEGIN
-      FOR member IN SELECT name, jsonb_object_agg(hash, surplus) AS counts
-        FROM jsonb_to_recordset(current_setting('plan.surplus')::jsonb) AS (name regclass, hash text, surplus int)
-        GROUP BY 1
-      LOOP
-        EXECUTE format('DELETE FROM ONLY %1$s WHERE ctid = ANY (ARRAY(SELECT ctid FROM (
-          SELECT ctid, ($1->>md5(ROW(t.*)::text))::int AS surplus,
-            row_number() OVER (PARTITION BY md5(ROW(t.*)::text) ORDER BY pg_xact_commit_timestamp(xmin))
-          FROM ONLY %1$s AS t WHERE $1 ? md5(ROW(t.*)::text)) AS copies WHERE row_number <= surplus))', member.name)
-        USING member.counts;
-      END LOOP;
-    END $$
 SQL
 }
 
@@ -3333,7 +3926,6 @@ jq_describe_readiness() {
 # == describe-uncopied-data.jq
 
 # Reads a comparison, and prints what a copied node does not have, each as a line that starts with `repair` or `note`.
-# $discarded is the result of discarded-changes.sql.
 jq_describe_uncopied_data() {
   jq '
     def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
@@ -3342,25 +3934,23 @@ jq_describe_uncopied_data() {
     | (.tables | map_values(select(. == [])) | keys | select(. != [])
         | "note the rows of \(list) were only on the lost \($node), because no other node replicates them"),
       (select((.has_large_objects | not) and first($before, $profiles[.source] | .has_large_objects | values))
-        | "repair \($node) has no large objects, which Spock does not copy: take them from a backup with pg_dump --large-objects"),
-      (if $discarded == null then "repair could not tell whether \($node) has discarded changes: see spock.exception_log"
-        else $discarded | select(. != [])
-          | "repair \($node) has discarded changes to \(list): see spock.exception_log and spock.resolutions" end)' "$@"
+        | "repair \($node) has no large objects, which Spock does not copy: take them from a backup with pg_dump --large-objects")' "$@"
 }
 
-# == discarded-changes.sql
+# == disk-usage.sql
 
-# The tables whose changes a copied node has discarded: after an error, or because a row that it had just copied looked
-# newer than an update that was committed during the copy.
-sql_discarded_changes() {
+# The bytes that this instance holds, that are free on the disk of its WAL, and that it has lately written to it per second.
+# Writes: a temporary table, for the output of df
+sql_disk_usage() {
   cat <<'SQL'
-    SELECT coalesce(jsonb_agg(name), '[]') FROM (
-      SELECT coalesce(table_schema || '.' || table_name, 'unknown tables') FROM spock.exception_log
-      UNION
-      SELECT relname FROM spock.resolutions
-      WHERE conflict_type LIKE 'update%' AND conflict_resolution = 'keep_local' AND local_timestamp > remote_timestamp
-        AND relname IN (SELECT sync_nspname || '.' || sync_relname FROM spock.local_sync_status WHERE sync_kind = 'd')
-      LIMIT 10) AS tables (name)
+    SET TRANSACTION READ WRITE;
+    SET spock.enable_ddl_replication = off;
+    CREATE TEMP TABLE disk (line text);
+    COPY disk FROM PROGRAM 'df -Pk pg_wal/';
+    SELECT jsonb_build_object('size', (SELECT sum(pg_database_size(oid)) FROM pg_database),
+      'free', (SELECT max(substring(line FROM '(\d+) +\d+% ')::numeric) * 1024 FROM disk),
+      'wal_rate', round(wal_bytes / greatest(extract(epoch FROM now() - stats_reset), 600)))
+    FROM pg_stat_wal
 SQL
 }
 
@@ -3374,28 +3964,17 @@ sql_enable_subscriptions() {
 SQL
 }
 
-# == find-repeated-rows.sql
+# == find-full-disks.jq
 
-# The rows of tables without a key that this node got both in its copy and from another node, up to the end of the copy.
-# Returns {cutoff, tables: {TABLE: {HASH: COUNT}}}. The application may have written such rows twice itself.
-sql_find_repeated_rows() {
-  cat <<'SQL'
-    DO $$ DECLARE cutoff timestamptz; member text; counts jsonb; tables jsonb := '{}';
-    BEGIN
-      SELECT max(pg_xact_commit_timestamp(xmin)) INTO cutoff FROM spock.local_sync_status;
-      FOR member IN SELECT (pg_identify_object('pg_class'::regclass, oid, 0)).identity FROM pg_class
-        WHERE relkind = 'r' AND oid IN (SELECT set_reloid FROM spock.replication_set_table)
-          AND oid NOT IN (SELECT indrelid FROM pg_index WHERE indisprimary OR indisreplident)
-      LOOP
-        EXECUTE format('SELECT jsonb_object_agg(hash, count) FROM (
-          SELECT md5(ROW(t.*)::text) AS hash, count(*) FROM ONLY %s AS t WHERE pg_xact_commit_timestamp(xmin) <= $1
-          GROUP BY 1 HAVING min(age(xmin)) < max(age(xmin))) AS repeated', member) INTO counts USING cutoff;
-        IF counts IS NOT NULL THEN tables := tables || jsonb_build_object(member, counts); END IF;
-      END LOOP;
-      PERFORM set_config('plan.repeated', jsonb_build_object('cutoff', cutoff, 'tables', tables)::text, false);
-    END $$;
-    SELECT current_setting('plan.repeated')
-SQL
+# Reads the result of disk-usage.sql for each surviving instance, with its `id`. Prints a sentence for each that may not have
+# room for the WAL that it retains during a copy, at 10 MB/s and with ten minutes for the rest.
+jq_find_full_disks() {
+  jq '
+    def megabytes: "\(. / 1048576 | ceil) MB";
+
+    (map(.size) | max / 10485760 + 600) as $seconds
+    | .[] | (.wal_rate * $seconds) as $wal | select(.free and $wal > .free)
+    | "\(.id) has \(.free | megabytes) free, but may have to retain \($wal | megabytes) of WAL during the copy. Make room first"' "$@"
 }
 
 # == find-update-to-resume.jq
@@ -3501,7 +4080,8 @@ jq_plan_table_copy() {
 # with an entry for each of $hosts. After a failed update the spec no longer lists them, so a retry keeps the first entries.
 jq_record_removed_hosts() {
   jq '
-    input as {$spec} | input as {$instances} | input as {$source_node} | input | .voters = $voters / "\n"
+    input as {$spec} | input as {$instances} | input as {$source_node} | input
+    | .voters = $voters / "\n" | .size = ($size // .size)
     | reduce ([$spec | .nodes, .services | .[]?.host_ids[] | select(IN($hosts / "," | .[]))] | unique[]) as $host (.;
       # The spec lacks what a host was still waiting to get back.
       ((.hosts[$host] | select(.is_postponed)) // $spec) as {$nodes, $services}
@@ -3567,7 +4147,7 @@ sql_suspend_subscriptions() {
 SQL
 }
 
-# ==== 13. Verification ================================================================================================
+# ==== 14. Verification ================================================================================================
 # Asks every instance for evidence that its database is whole, and prints the final table.
 #
 # Sets: DATABASE_ROWS
@@ -3583,7 +4163,6 @@ SQL
 #   progress       of a primary: see sql_progress
 #   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
 #   received       of a primary: how far it has got in the WAL of each other node since
-#   duplicates     of a primary: see sql_duplicated_tables
 #   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
 #   has_caught_up  of a replica: whether it has the primary's commits
 #   is_contained   of a replica: whether the primary has its latest commits
@@ -3644,8 +4223,6 @@ collect_replication_evidence() {
   ask_instances "${database}" "${primaries}" sync_event "${name}" "${sql}"
   sql=$(sql_progress)
   ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
-  sql=$(sql_duplicated_tables)
-  ask_instances "${database}" "${primaries}" duplicates "${name}" "${sql}"
 }
 
 # A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
@@ -3705,7 +4282,7 @@ list_repairs() {
     if [[ -e "${file}" ]]; then cat -- "${file}"; fi
     jq -r '.new_repairs[]?' <<<"${row}"
   } | sort -u | awk -v file="${file}" '{ print }
-    END { if (NR) print "copy the missing rows, between nodes with pgEdge ACE (table-diff, then table-repair), then delete " file }'
+    END { if (NR) print "when you have dealt with that (see Repairing a node in databases.md), delete " file }'
 }
 
 # This is no part of get_database_row, whose verdict decides whether a node is opened. recover.sh finds its work in the
@@ -3748,12 +4325,35 @@ build_database_report() {
   done
 }
 
-# Prints the final table, and sets DATABASE_ROWS.
+# Prints each database that replicates as it should, with its nodes. Only then can its rows be compared.
+list_comparable_databases() {
+  jq -r 'select(.replicating and .problems + .unknowns == []) | "\(.id) \(.replicating | tojson)"' <<<"${DATABASE_ROWS}"
+}
+
+repair_databases() {
+  local databases database nodes result
+  databases=$(list_comparable_databases)
+  if [[ -z "${databases}" ]]; then return 0; fi
+  while read -r database nodes; do
+    result=$(repair_rows "${database}" "${nodes}" '[]' </dev/null)
+    add_comparison "${database}" "${result}"
+  done <<<"${databases}"
+}
+
+add_comparison() {
+  local database="$1" result="$2"
+  local description
+  description=$(jq_describe_comparison -c <<<"${result}")
+  DATABASE_ROWS=$(jq_add_comparison -c --arg database "${database}" --argjson result "${result}" \
+    --argjson description "${description}" <<<"${DATABASE_ROWS}")
+}
+
+# Prints the final table from DATABASE_ROWS.
 report_databases() {
   local table line down database
-  DATABASE_ROWS=$(build_database_report)
   if [[ -z "${DATABASE_ROWS}" ]]; then
-    info 'The cluster has no databases'
+    advise 'The cluster has no databases'
+    add_to_summary 'Databases: none'
     return 0
   fi
   if has_marker from-backup; then
@@ -3765,6 +4365,8 @@ report_databases() {
   fi
   table=$(jq_format_database_table -sr <<<"${DATABASE_ROWS}")
   while IFS= read -r line; do info "${line}"; done <<<"${table}"
+  line=$(jq_summarize_databases -sr <<<"${DATABASE_ROWS}")
+  add_to_summary "Databases: ${line}"
 }
 
 # A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.
@@ -3803,11 +4405,14 @@ require_healthy_databases() {
       "run this script again. If they cannot be queried from ${HOST}, check them yourself and add --skip-verification ${unverified}"
   fi
   unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
-  if [[ -n "${unfinished}" ]]; then warn "the table above lists work that is left for ${unfinished}"; fi
+  if [[ -n "${unfinished}" ]]; then advise "WARNING: the table above lists work that is left for ${unfinished}"; fi
 }
 
 verify_databases() {
-  if [[ ! -v DATABASE_ROWS ]]; then report_databases; fi # a rerun has verified them in its preflight checks
+  DATABASE_ROWS=$(build_database_report)
+  # When: a database has several nodes
+  repair_databases
+  report_databases
   # Rarely: rows may be missing
   save_repair_notes
   require_healthy_databases
@@ -3906,6 +4511,21 @@ die_unreadable_databases() {
   die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
 }
 
+# == add-comparison.jq
+
+# Reads the rows of the final table. Adds the $result of comparing the nodes of $database, in the words of $description.
+jq_add_comparison() {
+  jq '
+    def add_note($text): .needs_repair = true | .notes += ["\($text): " + if .is_repairable then "run bash recover.sh"
+      else "see Repairing a node in databases.md" end];
+
+    if .id != $database then .
+    elif $result == null then .unknowns += ["\($description.differing): see the warning above"]
+    else .is_repairable = ($result.pending != [] and $result.errors == [])
+      | reduce ($description | .differing, .skipped | values) as $text (.; add_note($text))
+    end' "$@"
+}
+
 # == add-unfinished-promotions.jq
 
 # Reads the records of unfinished promotions, and then rows of the table. Until then, nobody knows whether rows are missing.
@@ -3994,17 +4614,6 @@ jq_assess_database() {
     def judge_copies:
       .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
 
-    # Copies of one row have the same commit time, and only the first is kept. Deletes in such a table do not replicate.
-    def judge_duplicates:
-      .node_name as $node | select(.spock)
-      | if .duplicates == null then unknown("could not check the tables without a key on \($node) for duplicates")
-        else .duplicates[]
-          | problem("\($node) has received rows of \(.) twice after a crash: " + advise($node;
-            "DELETE FROM ONLY \(.) WHERE ctid = ANY (ARRAY(SELECT ctid FROM (SELECT ctid, dense_rank() OVER ("
-            + "PARTITION BY ROW(t.*)::text, pg_xact_commit_timestamp(xmin) ORDER BY age(xmin) DESC) AS copy FROM ONLY \(.) AS t "
-            + "WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0) AS copies WHERE copy > 1));"))
-          + {is_final: true} end;
-
     # See find-gaps.jq. Waiting closes a gap only if a replicated statement was on its way.
     def judge_gap:
       problem(if .sql then "\(.text): \(advise(.node; .sql))" else .text end)
@@ -4044,7 +4653,7 @@ jq_assess_database() {
         else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
 
     [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
-      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies, judge_duplicates),
+      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies),
       ($gaps[] | judge_gap)] as $findings
     | (.spec.nodes | length) as $nodes
     | {
@@ -4052,6 +4661,7 @@ jq_assess_database() {
       primaries: ($primaries | length | ratio($nodes)),
       replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
       replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
+      replicating: (if $nodes > 1 and ($primaries | length) == $nodes then [$database.spec.nodes[].name] else null end),
       down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
       problems: ($findings | texts("problem")),
       unknowns: ($findings | texts("unknown")),
@@ -4071,49 +4681,19 @@ sql_close_wal_segment() {
 SQL
 }
 
-# == duplicated-tables.sql
-
-# The tables without a key in which this node has applied a transaction twice. Spock does that if a subscriber and its
-# provider have both crashed. Tables are read only if a provider's commit times have gone back or repeated.
-sql_duplicated_tables() {
-  cat <<'SQL'
-    SET plan.duplicates = '[]';
-    DO $$ DECLARE times timestamptz[]; member regclass; has_duplicates boolean; names text[] := '{}';
-    BEGIN
-      SELECT array_agg(DISTINCT timestamp) INTO times FROM (
-        SELECT c.timestamp, max(c.timestamp) OVER (PARTITION BY c.roident ORDER BY id) AS latest,
-          count(*) OVER (PARTITION BY c.roident, c.timestamp) AS commits
-        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-          generate_series(greatest(next - 100000, 3), next) AS id,
-          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-        WHERE c.roident <> 0) AS applied
-      WHERE timestamp < latest OR commits > 2; -- Spock records its progress in a second commit
-      FOR member IN SELECT oid FROM pg_class WHERE relkind = 'r' AND times IS NOT NULL
-        AND oid IN (SELECT set_reloid FROM spock.replication_set_table)
-        AND oid NOT IN (SELECT indrelid FROM pg_index WHERE indisprimary OR indisreplident)
-      LOOP
-        EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s AS t
-          WHERE pg_xact_commit_timestamp(xmin) IN (SELECT unnest($1))
-          GROUP BY ROW(t.*)::text, pg_xact_commit_timestamp(xmin) HAVING count(DISTINCT xmin::text) > 1)', member)
-        INTO has_duplicates USING times;
-        IF has_duplicates THEN names := names || (pg_identify_object('pg_class'::regclass, member, 0)).identity; END IF;
-      END LOOP;
-      PERFORM set_config('plan.duplicates', to_jsonb(names)::text, false);
-    END $$;
-    SELECT current_setting('plan.duplicates')
-SQL
-}
-
 # == format-database-table.jq
 
 # Formats an array of rows, with one line for each thing that is left to do.
 jq_format_database_table() {
   jq '
+    # The status of a row of the final table.
+    def status: if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
+      elif .needs_repair then "REPAIR" else "ok" end;
+
+
     [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
       (.[] | (.problems + .unknowns + .notes) as $items
-        | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
-          elif .needs_repair then "REPAIR" else "ok" end,
-          (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
+        | [.id, status, (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
           ($items[1:][] | ["", "", "", "", "", .]))]
     | (transpose | map(map(length) | max + 2)) as $widths
     | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add' "$@"
@@ -4149,6 +4729,20 @@ jq_pair_replicas() {
     | group_by(.node_name)[]
     | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
     | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"' "$@"
+}
+
+# == summarize-databases.jq
+
+# Reads the rows of the final table as an array, and prints them in one line.
+jq_summarize_databases() {
+  jq '
+    # The status of a row of the final table.
+    def status: if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
+      elif .needs_repair then "REPAIR" else "ok" end;
+
+
+    (group_by(status) | map("\(if length > 3 then length else map(.id) | join(", ") end) \(.[0] | status)") | join("; "))
+    + if any(.notes[]?) or any(status != "ok") then ". The table above says what is left" else "" end' "$@"
 }
 
 # ---- runtime: the same in every script
@@ -4278,7 +4872,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  info "Done. Next: ${NEXT}"
+  advise "Done. Next: ${NEXT}"
 }
 
 set -Eeuo pipefail

@@ -66,10 +66,11 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Takes the other servers' addresses from HOST_ENTRIES. The entry of one that is down may predate its move.
+# Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
 learn_new_addresses() {
+  local host_entries="$1"
   local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${HOST_ENTRIES}")
+  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${host_entries}")
   while read -r host state addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi

@@ -44,7 +44,7 @@ load_host_entries() {
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-  learn_new_addresses
+  learn_new_addresses "${HOST_ENTRIES}"
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 

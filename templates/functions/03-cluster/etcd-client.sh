@@ -78,9 +78,11 @@ get_client_url() {
 }
 
 report_fault_tolerance() {
-  local count
+  local count state
   count=$(get_voters | wc -l)
-  info "${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  state="${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  advise "${state}"
+  add_to_summary "Cluster: ${state}"
   if ((count == 2)); then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
@@ -95,6 +97,11 @@ get_key_root() {
     key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Sets KEY_ROOT, which saves a login for each later read.
+load_key_root() {
+  KEY_ROOT=$(retry_once get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.

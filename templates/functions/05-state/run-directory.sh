@@ -13,7 +13,7 @@ set_marker() {
 }
 
 exit_already_done() {
-  info "Already done. Next: ${NEXT}"
+  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 

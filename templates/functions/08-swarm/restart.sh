@@ -30,7 +30,7 @@ select_restarts() {
   if [[ "${policy}" == 'all-at-once' ]]; then
     candidates=("${CLIENTS[@]}" "${candidates[@]}")
   elif ((${#VOTERS[@]} < 3)); then
-    info 'No server is restarted, because quorum needs every one. Run this script again once there are three voting members'
+    advise 'No server is restarted, because quorum needs every one. Run this script again once there are three voting members'
     return
   fi
   for host in "${candidates[@]}"; do

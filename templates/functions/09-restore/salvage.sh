@@ -65,7 +65,7 @@ report_salvage_loss() {
   local revision="$1"
   local discarded backups backup_revision path
   discarded=$(sed -n 's/.*discarding uncommitted.*entries":\([0-9]*\).*/\1/p' "${RUN_DIR}/etcd.log")
-  info "Data loss: any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
+  info "At risk: any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
   backups=$(list_backups)
   IFS=$'\t' read -r backup_revision _ path <<<"${backups}"
   if [[ "${backup_revision}" =~ ^[0-9]+$ ]] && ((backup_revision > revision)); then

@@ -45,6 +45,7 @@ list_stopped_instances() {
 # Prints what earlier scripts recorded about a database, or an empty record:
 #   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor.
 #                   One that is_postponed is back, and gets the rest of what it had when the new nodes are opened
+#   size            the bytes of the largest surviving instance at the removal
 #   copied          the nodes that these scripts have added, and not yet completed and verified
 #   closed          the nodes that reject clients, until the update that opens them has succeeded
 #   voters          the etcd members at the last update, which are the only ones in patroni.yaml
@@ -84,7 +85,7 @@ load_databases() {
   ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   mapfile -t DATABASES < <(printf '%s' "${ids}")
   load_host_entries
-  KEY_ROOT=$(get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+  load_key_root
   for database in "${DATABASES[@]}"; do load_database "${database}"; done
 }
 

@@ -21,7 +21,7 @@ WITH relations AS (
     SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
     WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
-      AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake')),
+      AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
   memberships AS (
     SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
       'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets

@@ -5,7 +5,7 @@
 --   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
 --   committed_at   the last commit according to spock.progress, which can miss the final second
 --   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
---   received_until the same, or else a time by which it has received everything
+--   received_until, received_at_least   the same, or else an upper and a lower bound for it
 WITH applied AS (
     SELECT c.roident, max(c.timestamp) AS at
     FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
@@ -16,6 +16,8 @@ SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
   'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
   'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
   'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
+  'received_at_least', coalesce(extract(epoch FROM coalesce(a.at,
+    greatest(p.remote_commit_ts, pg_xact_commit_timestamp(s.xmin)))), 0)::text,
   'received_until', coalesce(extract(epoch FROM coalesce(a.at,
     greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
 FROM spock.subscription s

@@ -1,7 +1,8 @@
 // Real Postgres instances as the nodes of database db1, which the emitted scripts query instead of canned answers.
 // POSTGRES_BIN names a Postgres that has Spock. Otherwise Debian's runs, with a stand-in for Spock's catalogs.
 
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { appendFileSync, chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -26,6 +27,8 @@ max_worker_processes = 16`;
 type Instance = 'n1' | 'n2' | 'n3' | 'n1b';
 
 const numberOf = (instance: string) => Number(instance[1]);
+/** Like Spock's, it is far from the ids that Postgres gives to origins. */
+const nodeIdOf = (instance: string) => 1000 + numberOf(instance);
 export const idOf = (instance: Instance) => `db1-${instance.slice(0, 2)}-${instance}`;
 
 export async function startNodes(...nodes: readonly Instance[]) {
@@ -85,18 +88,21 @@ export async function startNodes(...nodes: readonly Instance[]) {
     appendFileSync(join(directory, node, 'postgresql.conf'), settings.join('\n'));
     start(node);
     sql(node, 'CREATE DATABASE app', 'postgres');
-    // As in the Control Plane, a subscriber finds whichever instance is the primary.
-    const instances = `host=${directory},${directory} port=${portOf(node)},${portOf(`${node}b`)}`;
-    addresses.set(node, `${instances} user=pgedge dbname=app target_session_attrs=primary`);
+    const standInNodes = nodes.map(
+      (each) => `INSERT INTO node VALUES (${nodeIdOf(each)}, '${each}');
+        INSERT INTO node_interface VALUES ('${each}', ${nodeIdOf(each)}, '${addressOf(each)} application_name=node');`,
+    );
     sql(
       node,
       hasSpock
-        ? `CREATE EXTENSION spock; SELECT spock.node_create('${node}', '${addresses.get(node)}')`
-        : `${standIn} INSERT INTO node SELECT n, 'n' || n FROM generate_series(1, 3) n;
-          INSERT INTO local_node VALUES (${numberOf(node)})`,
+        ? `CREATE EXTENSION spock; SELECT spock.node_create('${node}', '${addressOf(node)}')`
+        : `${standIn} ${standInNodes.join('')} INSERT INTO local_node VALUES (${nodeIdOf(node)})`,
     );
   }
-  const addresses = new Map<string, string>();
+
+  /** As in the Control Plane, a subscriber finds whichever instance is the primary. */
+  const addressOf = (node: Instance) =>
+    `host=${directory},${directory} port=${portOf(node)},${portOf(`${node}b`)} user=pgedge dbname=app target_session_attrs=primary`;
 
   async function subscribe(node: Instance, provider: Instance, isCopy = false): Promise<void> {
     const name = `sub_${provider}_${node}`;
@@ -104,7 +110,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
     if (hasSpock) {
       sql(
         node,
-        `SELECT spock.sub_create('${name}', '${addresses.get(provider)}', synchronize_structure => ${isCopy}, synchronize_data => ${isCopy})`,
+        `SELECT spock.sub_create('${name}', '${addressOf(provider)}', synchronize_structure => ${isCopy}, synchronize_data => ${isCopy})`,
       );
       await waitUntil(node, `SELECT status FROM spock.sub_show_status('${name}')`, 'replicating');
       await waitUntil(
@@ -114,11 +120,11 @@ export async function startNodes(...nodes: readonly Instance[]) {
       );
       return;
     }
-    const id = numberOf(provider);
+    const id = nodeIdOf(provider);
     sql(provider, `SELECT pg_create_logical_replication_slot('${slot}', '')`);
     sql(
       node,
-      `INSERT INTO subscription VALUES (${id}, '${name}', ${id}, ${numberOf(node)}, true, '${slot}', '{default,default_insert_only,ddl_sql}');
+      `INSERT INTO subscription VALUES (${id}, '${name}', ${id}, ${nodeIdOf(node)}, true, '${slot}', '{default,default_insert_only,ddl_sql}');
       SELECT pg_replication_origin_create('${slot}'); INSERT INTO local_sync_status VALUES ('${isCopy ? 'f' : 'i'}', ${id})`,
     );
     if (!isCopy) return;
@@ -151,6 +157,27 @@ export async function startNodes(...nodes: readonly Instance[]) {
       const query = `SELECT remote_lsn >= '${event}' FROM pg_replication_origin_status WHERE external_id LIKE 'spk_app_${origin.slice(0, 2)}%'`;
       await waitUntil(node, query, 't');
     }
+  }
+
+  /** Commits statements on one node as Spock applies them: with their origin, and the time that they had there. */
+  function applyFrom(origin: Instance, node: Instance, second: number, statements: string): void {
+    sql(
+      node,
+      `INSERT INTO pg_replication_origin SELECT node_id, node_name FROM spock.node WHERE node_name = '${origin}'
+        AND pg_replication_origin_oid(node_name) IS NULL;
+      SELECT pg_replication_origin_session_setup('${origin}');
+      BEGIN; SELECT pg_replication_origin_xact_setup('0/1', to_timestamp(${second})); ${statements}; COMMIT;`,
+    );
+  }
+
+  /** Repeats a transaction 50 times a second, and returns a function that ends that. */
+  function startLoad(node: Instance, transaction: string): () => Promise<unknown> {
+    const psql = spawn(join(programs, 'psql'), ['-Xq', connectTo(node)], {
+      stdio: ['pipe', 'ignore', 'ignore'],
+    });
+    psql.stdin.end(`${transaction.replaceAll(';', '\\;')} SELECT \\watch 0.02\n`);
+    onTestFinished(() => void psql.kill());
+    return () => Promise.all([once(psql, 'exit'), psql.kill()]);
   }
 
   /** Destroys a node, and adds it again as the Control Plane does: as a copy of the first of the others. */
@@ -220,7 +247,8 @@ export async function startNodes(...nodes: readonly Instance[]) {
       if (!hasSpock && query.includes('sync_event')) deliver(instance as Instance, answer);
       return answer;
     } catch (error) {
-      if (running.has(instance as Instance)) failures.push(String(error));
+      if (running.has(instance as Instance))
+        failures.push(String((error as { stderr: string }).stderr));
       return undefined;
     }
   };
@@ -255,6 +283,8 @@ export async function startNodes(...nodes: readonly Instance[]) {
     sql,
     waitUntil,
     replicate,
+    applyFrom,
+    startLoad,
     rebuild,
     describe,
     start,

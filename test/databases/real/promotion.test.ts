@@ -16,6 +16,11 @@ async function startWithLaggingReplica(slots: 'with slots' | 'without slots') {
   const nodes = await startNodes('n1', 'n2');
   const { replicate, start, stop, call, sql, cluster, postgresDirectory } = nodes;
   await replicate('n2', 'CREATE TABLE t (id int PRIMARY KEY)');
+  sql(
+    'n1',
+    `CREATE SEQUENCE wide; CREATE SEQUENCE narrow INCREMENT -1 MINVALUE -1000; CREATE SEQUENCE unused;
+    SELECT setval('wide', 1), setval('narrow', -1)`,
+  );
   stop('n1');
   const shell = $({ cwd: postgresDirectory });
   await shell`cp -a n1 n1b && touch n1b/standby.signal`;
@@ -29,7 +34,7 @@ async function startWithLaggingReplica(slots: 'with slots' | 'without slots') {
       "SELECT wait_event LIKE 'Recovery%' FROM pg_stat_activity WHERE backend_type = 'startup'";
     await nodes.waitUntil('n1b', isIdle, 't');
     nodes.describe('n1b', 'n2');
-    expectExit(await call('start', `park_slots db1:n1 ${idOf('n1b')}`), 0);
+    expectExit(await call('start', `park_slots db1:n1 ${idOf('n1b')} true`), 0);
     cluster.etcd.set('/patroni/db1:n1/leader', idOf('n1b'));
     sql('n1b', 'SELECT pg_promote()');
   }
@@ -47,15 +52,17 @@ test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slo
     // After a crash, only its commits show how far it had got.
     stop('n2', hasSpock && slots === 'without slots' ? 'immediate' : 'fast');
     await promote();
-    if (slots === 'without slots') expect(() => sql('n1b', insert(-1, -1))).toThrow('read-only');
+    expect(() => sql('n1b', insert(-1, -1))).toThrow('read-only');
     expectExit(await finish(), 0);
     sql('n1b', insert(6001, 6010));
 
     start('n2');
-    expectExit(await finish(), 0, 'n1 lacks its last rows from before its promotion');
+    expectExit(await finish(), 0, 'n2 has the last commits of the old primary');
     if (hasSpock) await waitUntil('n2', 'SELECT count(*) FROM t WHERE id > 6000', '10');
     expect(sql('n1b', 'SELECT slot_name FROM pg_replication_slots')).toBe(slot);
-    expectExit(await verify(), 0, /db1 +REPAIR +2\/2 +- +2\/2 +n1 lacks its last rows/u);
+    // The stand-in gives no row an origin, so it cannot explain the difference.
+    const verdict = hasSpock ? /on n1 \(5000 inserts\).*db1 +ok +2\/2 +- +2\/2/su : /db1 +REPAIR/u;
+    expectExit(await verify(), 0, verdict);
   },
   240_000,
 );
@@ -67,11 +74,12 @@ test('a replica that has everything but its slots is promoted without an alarm',
   expectExit(await finish(), 0);
   sql('n1b', insert(1, 10));
   if (hasSpock) await waitUntil('n2', 'SELECT count(*) FROM t', '10');
+  else sql('n2', insert(1, 10));
   expectExit(await verify(), 0, /db1 +ok/u);
   expect([...cluster.etcd.keys()].join()).not.toContain('plan-recovery/promotions');
 }, 240_000);
 
-test('rows that only the old primary had received from a provider are noted', async () => {
+test('rows that only the old primary had received from a provider are copied again', async () => {
   const { replicate, promote, finish, verify, waitUntil, sql } =
     await startWithLaggingReplica('without slots');
   await replicate('n2', insert(1, 10));
@@ -83,9 +91,19 @@ test('rows that only the old primary had received from a provider are noted', as
       't',
     );
   await promote();
-  expectExit(await finish(), 0, 'n1 lacks rows that n2 wrote shortly before a promotion');
+  expectExit(await finish(), 0);
   expect(sql('n1b', 'SELECT count(*) FROM t')).toBe('0');
-  expectExit(await verify(), 0, /db1 +REPAIR/u);
+  expectExit(await verify(), 0, 'on n1 (10 inserts)', /db1 +ok/u);
+  expect(sql('n1b', 'SELECT count(*) FROM t')).toBe('10');
+}, 240_000);
+
+test('a promoted replica skips the keys that its old primary may have used', async () => {
+  const { sql, promote, finish } = await startWithLaggingReplica('without slots');
+  await promote();
+  expectExit(await finish(), 0);
+  expect(sql('n1b', "SELECT nextval('wide'), nextval('narrow'), nextval('unused')")).toBe(
+    '10002|-11|1',
+  );
 }, 240_000);
 
 test('the slot for a node that has been removed is dropped, so that it keeps no WAL', async () => {

@@ -2,10 +2,11 @@
 
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { expectExit } from '../host.ts';
 import { startNodes } from './nodes.ts';
 
 const script = readFileSync(
-  'templates/functions/12-replacement/prepare-replication-sets.sql',
+  'templates/functions/13-replacement/prepare-replication-sets.sql',
   'utf8',
 );
 
@@ -36,3 +37,10 @@ test('after a restore, the Control Plane reads no partition twice, and row filte
     'own|offers|(id > 5)',
   ]);
 });
+
+test('an instance reports its size, its free disk space and its rate of WAL', async () => {
+  const { call, cluster } = await startNodes('n1');
+  Object.assign(cluster.database.instances[0] ?? {}, { postgres: { role: 'primary' } });
+  const result = await call('re-add-host-1', 'load_databases; get_disk_usage db1');
+  expectExit(result, 0, /"size":\d{8}/u, /"free":\d{7}/u, /"wal_rate":\d/u);
+}, 240_000);

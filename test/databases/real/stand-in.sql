@@ -2,6 +2,7 @@
 CREATE SCHEMA spock;
 SET search_path = spock;
 CREATE TABLE node (node_id oid PRIMARY KEY, node_name name);
+CREATE TABLE node_interface (if_name name, if_nodeid oid, if_dsn text);
 CREATE TABLE local_node (node_id oid);
 CREATE TABLE subscription (sub_id oid, sub_name name, sub_origin oid, sub_target oid, sub_enabled boolean,
   sub_slot_name name, sub_replication_sets text[]);
@@ -11,9 +12,8 @@ CREATE TABLE replication_set (set_id serial, set_name name UNIQUE, replicate_ins
   replicate_delete boolean, replicate_truncate boolean);
 CREATE TABLE replication_set_table (set_id oid, set_reloid regclass, set_att_list text[], set_row_filter pg_node_tree,
   PRIMARY KEY (set_id, set_reloid));
-CREATE TABLE exception_log (table_schema text, table_name text);
-CREATE TABLE resolutions (relname text, conflict_type text, conflict_resolution text, local_timestamp timestamptz,
-  remote_timestamp timestamptz);
+CREATE TABLE exception_log (remote_origin oid, remote_commit_ts timestamptz, table_schema text, table_name text,
+  operation text);
 
 CREATE FUNCTION spock_gen_slot_name(database name, provider name, subscription name) RETURNS name
 RETURN format('spk_%s_%s_%s', database, provider, subscription);
@@ -50,7 +50,9 @@ BEGIN ATOMIC
   WHERE sub_name = $1 AND pg_class.oid = $2 RETURNING 1;
 END;
 
-CREATE FUNCTION sync_event() RETURNS pg_lsn RETURN pg_logical_emit_message(true, 'spock', '');
+-- Nothing delivers an event that another node has asked for, so that one has always arrived.
+CREATE FUNCTION sync_event() RETURNS pg_lsn
+RETURN CASE current_setting('application_name') WHEN 'node' THEN '0/0' ELSE pg_logical_emit_message(true, 'spock', '') END;
 
 CREATE FUNCTION get_lsn_from_commit_ts(name, timestamptz) RETURNS pg_lsn
 RETURN (SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = $1);

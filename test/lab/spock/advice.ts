@@ -79,7 +79,11 @@ async function readAdvice(
     return { ...step, command: `bash recover.sh ${promotion}` };
   }
   const [, host, command] = /Log in to (\S+) .* and run: (.*)\n$/u.exec(output) ?? [];
-  if (host !== undefined && command !== undefined) return { host, command };
+  if (host !== undefined && command !== undefined) {
+    if (!output.includes(`To join the Swarm, ${host} needs`)) return { host, command };
+    await handOverToken(cluster, step.host, host, 'manager');
+    return { host, command: `${command} --swarm-token-file ${tokenFile}` };
+  }
 
   const absent = /ERROR: (\S+) has not rejoined/u.exec(output)?.[1];
   if (absent !== undefined) return { host: absent, command: 'bash recover.sh' };

@@ -7,7 +7,7 @@ SELECT format(
     coalesce(json_agg(t), '[]')) FROM %1$s AS t WHERE %2$s$$,
   oid::regclass, CASE relname WHEN 'contacts' THEN 'shared' ELSE 'true' END)
 FROM pg_class
-WHERE relkind = 'r' AND relname <> 'sessions'
+WHERE relkind = 'r' AND relname NOT IN ('sessions', 'documents')
   AND relnamespace IN ('public'::regnamespace, 'shop'::regnamespace, '"Back Office"'::regnamespace) \gexec
 
 SELECT 'COMMIT;';

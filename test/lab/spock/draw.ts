@@ -1,7 +1,7 @@
 // Turns names on the command line, or a seed, into a series of incidents.
 
 import { createHash } from 'node:crypto';
-import { type ShapeName, shapes } from './shapes.ts';
+import { basicShapes, type ShapeName, shapes } from './shapes.ts';
 
 export type Draw = {
   /** `finish` loses nothing: it continues the last recovery of a kept cluster. */
@@ -35,7 +35,8 @@ export function parseDraw(text: string, key: string): Draw {
     throw new Error(`no incident ${text}`);
   }
   const named = words.filter((word) => hosts.includes(word));
-  const usual = shape === 'destroyed' ? ['host-2'] : shuffle(hosts, key);
+  const isDestroyed = ['destroyed', 'diverged', 'interrupted', 'large'].includes(shape);
+  const usual = isDestroyed ? ['host-2'] : shuffle(hosts, key);
   return {
     shape,
     isIdle: words.includes('idle'),
@@ -46,13 +47,13 @@ export function parseDraw(text: string, key: string): Draw {
 
 /** Every shape under load, then every shape idle. */
 export const everyShape: readonly string[] = [
-  ...shapeNames,
-  ...shapeNames.map((name) => `${name}:idle`),
+  ...basicShapes,
+  ...basicShapes.map((name) => `${name}:idle`),
 ];
 
 export function drawAtRandom(key: string): Draw {
   return {
-    shape: shuffle(shapeNames, `${key} shape`)[0],
+    shape: shuffle(basicShapes, `${key} shape`)[0],
     isIdle: shuffle([true, false], `${key} load`)[0],
     hasBackup: shuffle([true, true, true, false], `${key} backup`)[0],
     survivors: shuffle(hosts, key),

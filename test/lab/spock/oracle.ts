@@ -27,12 +27,12 @@ const secondsToReplicate = 40;
 /**
  * Returns everything that is wrong with a database that nobody is writing to.
  *
- * @param acknowledged ids in `writes` whose commits must have survived.
+ * @param acknowledged by the node that made them, the ids of the commits that must have survived.
  */
 export async function examineDatabase(
   cluster: Cluster,
   { nodes }: Database,
-  acknowledged: readonly string[],
+  acknowledged: ReadonlyMap<string, readonly string[]> = new Map(),
 ): Promise<readonly string[]> {
   const mark = `probe ${randomUUID()}`;
   const findings: string[] = [];
@@ -50,7 +50,9 @@ export async function examineDatabase(
 
   findings.push(...(await findSharedRanges(cluster, nodes)));
   for (const node of nodes) {
-    findings.push(...(await findLostCommits(cluster, node, acknowledged)));
+    const [all, own] = [[...acknowledged.values()].flat(), acknowledged.get(node.name) ?? []];
+    findings.push(...(await findLostCommits(cluster, node, 'writes', all)));
+    findings.push(...(await findLostCommits(cluster, node, 'shop.sessions', own)));
     findings.push(...(await probeArchive(cluster, node)));
   }
   return findings;
@@ -162,14 +164,15 @@ async function findSharedRanges(
 async function findLostCommits(
   cluster: Cluster,
   node: DatabaseNode,
+  table: string,
   acknowledged: readonly string[],
 ): Promise<string[]> {
   const sql = `SELECT count(*) FROM unnest('{${acknowledged.join()}}'::uuid[]) AS id
-    WHERE id NOT IN (SELECT id FROM writes)`;
+    WHERE id NOT IN (SELECT id FROM ${table})`;
   const lost = Number((await attemptScript(cluster, node, sql)).stdout);
   return lost === 0
     ? []
-    : [`${node.name} lacks ${lost} of ${acknowledged.length} acknowledged commits`];
+    : [`${node.name} lacks ${lost} of ${acknowledged.length} acknowledged rows of ${table}`];
 }
 
 /** Closes a WAL segment, and waits until it is archived. */

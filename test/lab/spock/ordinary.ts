@@ -39,7 +39,17 @@ export async function createDatabase(cluster: Cluster, database: Database): Prom
 export const addEarlierWal = (cluster: Cluster, database: Database): Promise<void> =>
   runOnEveryNode(cluster, database, 'earlier-wal.sql');
 
-/** Gives every node the first one's replicated rows, and its own settings back. It stands in for a repair with ACE. */
+/** Each node makes the same 2 GB of rows for itself, which is much quicker than replicating them. */
+export async function addLargeTable(cluster: Cluster, { nodes }: Database): Promise<void> {
+  const sql = await readSql('large-rows.sql');
+  for (let batch = 0; batch < 20; batch++) {
+    await Promise.all(
+      nodes.map((node) => runScript(cluster, node, `\\set batch ${batch}\n${sql}`)),
+    );
+  }
+}
+
+/** Gives every node the first one's replicated rows, and its own settings back. */
 export async function makeNodesEqual(cluster: Cluster, database: Database): Promise<void> {
   const [source, ...others] = database.nodes;
   if (source === undefined) return;

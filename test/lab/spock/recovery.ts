@@ -69,7 +69,8 @@ export async function playRecovery(
     recoveryHosts.push(survivor);
     const loss = (await shape?.strike(incident, survivor)) ?? { options: '', destroyed: [] };
     const isImpatient = shape?.promotesReplica === true;
-    await recover(incident, { ...loss, survivor, replicas, isImpatient }, result);
+    const isInterrupted = shape?.isInterrupted === true;
+    await recover(incident, { ...loss, survivor, replicas, isImpatient, isInterrupted }, result);
     await repair(incident, survivor, result);
   } finally {
     await incident.pauseWrites();
@@ -119,11 +120,12 @@ type Aftermath = Loss & {
   /** As they were before the loss. */
   readonly replicas: readonly Replica[];
   readonly isImpatient: boolean;
+  readonly isInterrupted: boolean;
 };
 
 async function recover(incident: Incident, aftermath: Aftermath, result: Result): Promise<void> {
   const { cluster, commands, record } = incident;
-  const { survivor, options, isImpatient } = aftermath;
+  const { survivor, options, isImpatient, isInterrupted } = aftermath;
   const readLog = (): Promise<string> => readRecoveryLog(hostOf(cluster, survivor));
   const earlierLog = await readLog();
   const onVerdict = async (output: string): Promise<void> => {
@@ -142,7 +144,11 @@ async function recover(incident: Incident, aftermath: Aftermath, result: Result)
     });
   };
   try {
-    await followAdvice(incident, survivor, options, { isImpatient, onVerdict });
+    if (isInterrupted) await recoverUntilClosed(incident, aftermath);
+    await followAdvice(incident, survivor, isInterrupted ? '' : options, {
+      isImpatient,
+      onVerdict,
+    });
   } finally {
     result.scriptSeconds = commands.reduce((sum, { seconds }) => sum + seconds, 0);
     result.taskSeconds = measureTaskTime((await readLog()).slice(earlierLog.length));
@@ -153,19 +159,39 @@ async function recover(incident: Incident, aftermath: Aftermath, result: Result)
   result.earlyWrites = await countEarlyWrites(incident, aftermath);
 }
 
+/** Goes on until the new nodes are being copied, and terminates the script. */
+async function recoverUntilClosed(
+  incident: Incident,
+  { survivor, options }: Aftermath,
+): Promise<void> {
+  const { cluster, commands, type } = incident;
+  await followAdvice(incident, survivor, options, {
+    stopsBefore: ({ host }) => host === survivor && commands.some((ran) => ran.host !== survivor),
+  });
+  await type(survivor, 'timeout --signal TERM 60 bash recover.sh --yes', 124);
+  await type(
+    survivor,
+    `cat ${hostOf(cluster, survivor).dataDirectory}/plan-recovery/closed/${database.id}`,
+  );
+}
+
 /** Replication is asynchronous, so a primary whose disk is destroyed may take its last commits with it. */
 function listSafeCommits(
   { nodes, commands }: Incident,
   { destroyed, replicas }: Aftermath,
-): readonly string[] {
+): ReadonlyMap<string, readonly string[]> {
   const recoveryBegan = commands[0]?.at ?? 0;
-  return nodes.flatMap(({ node, commits }) => {
-    const isReplica = (id: string) => replicas.some((one) => one.node === node && one.host === id);
-    const isPrimaryDestroyed = node.host_ids.some((id) => !isReplica(id) && destroyed.includes(id));
-    return commits
-      .filter(({ at }) => !isPrimaryDestroyed || at > recoveryBegan)
-      .map(({ id }) => id);
-  });
+  return new Map(
+    nodes.map(({ node, commits }) => {
+      const isReplica = (id: string) =>
+        replicas.some((one) => one.node === node && one.host === id);
+      const isPrimaryDestroyed = node.host_ids.some(
+        (id) => !isReplica(id) && destroyed.includes(id),
+      );
+      const safe = commits.filter(({ at }) => !isPrimaryDestroyed || at > recoveryBegan);
+      return [node.name, safe.map(({ id }) => id)];
+    }),
+  );
 }
 
 /** Gaps count from the operator's first command: what came before is not the scripts' doing. */
@@ -219,17 +245,15 @@ async function repair(incident: Incident, survivor: string, { verdicts }: Result
   const { cluster, commands, record, type } = incident;
   const last = verdicts.at(-1);
   if (last?.status === 'ok' && last.agrees) return;
-  await record('The lab makes the nodes equal, in place of a repair with ACE.');
-  await makeNodesEqual(cluster, database);
+  if (last?.findings.some((finding) => !finding.includes('acknowledged rows')) === true) {
+    await record('The lab makes the nodes equal, in place of a repair with ACE.');
+    await makeNodesEqual(cluster, database);
+  }
   const table = findTable(commands.at(-1)?.output ?? '').join('\n');
   for (const [, path] of table.matchAll(/delete (\/[\w./-]*\w)/gu))
     await type(survivor, `rm -r ${path}`);
   const { output } = await incident.attempt(survivor, 'bash recover.sh --yes');
-  const verdict = compareVerdicts(
-    database.id,
-    output,
-    await examineDatabase(cluster, database, []),
-  );
+  const verdict = compareVerdicts(database.id, output, await examineDatabase(cluster, database));
   verdicts.push(verdict);
   for (const line of verdict.lines) await record(line);
   if (verdict.findings.length > 0) throw new Error('the lab could not repair the database');

@@ -22,8 +22,9 @@ import { database } from './shapes.ts';
 import { formatSummary, hasPassed, type Played } from './summary.ts';
 
 const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:idle][:no-backup][:HOST]...]
-  SHAPE       return, destroyed, lagging, young, site or second; finish continues a kept cluster's last recovery
-  --all       every shape, under load and idle
+  SHAPE       return, destroyed, lagging, young, site, second, diverged, interrupted or large.
+              finish continues a kept cluster's last recovery
+  --all       the first six shapes, under load and idle
   --random N  then N incidents drawn at random
   --seed S    decides the draws, and the survivors that are not named (default 1)
   --keep      leave the cluster running, and stop at a recovery that does not finish. The next run continues on it

@@ -67,9 +67,7 @@ export async function playSituation(
   const verdicts = [];
   // A rollback ends without a table.
   for (const database of schema === 'ordinary' && report !== '' ? databases : []) {
-    verdicts.push(
-      compareVerdicts(database.id, report, await examineDatabase(cluster, database, [])),
-    );
+    verdicts.push(compareVerdicts(database.id, report, await examineDatabase(cluster, database)));
   }
   const table = verdicts.length > 0 ? verdicts.flatMap(({ lines }) => lines) : findTable(report);
   const scriptTime = commands.reduce((sum, command) => sum + command.seconds, 0);

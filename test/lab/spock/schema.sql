@@ -39,22 +39,25 @@ CREATE TABLE "Back Office".audit_log (at timestamptz NOT NULL DEFAULT clock_time
 CREATE TABLE shop.sessions (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), note text NOT NULL);
 CREATE TABLE shop.contacts (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), shared boolean NOT NULL, note text NOT NULL);
 
+-- It is empty unless an incident needs a large database.
+CREATE TABLE shop.documents (id int PRIMARY KEY, body text NOT NULL);
+
 -- One transaction of the load. It changes only this node's own rows, so nodes never conflict, and returns the id that
--- it has entered in `writes`.
+-- it has entered in `writes`, and in the local `sessions`.
 CREATE FUNCTION shop.do_business() RETURNS uuid LANGUAGE plpgsql AS $$
 DECLARE
   this_node int := current_setting('snowflake.node');
   customer int;
   new_order bigint;
   old_order bigint;
-  entry uuid;
+  entry uuid := gen_random_uuid();
 BEGIN
   INSERT INTO shop.customers (note) VALUES ('load') RETURNING id INTO customer;
   INSERT INTO shop.orders (customer_id, note) VALUES (customer, 'load') RETURNING id INTO new_order;
   INSERT INTO "Back Office"."Invoice Lines" ("order", note) VALUES (new_order, 'load');
   INSERT INTO shop.events (kind, note) VALUES (CASE customer % 2 WHEN 0 THEN 'sale' ELSE 'visit' END, 'load');
   INSERT INTO "Back Office".audit_log (note) VALUES ('load');
-  INSERT INTO shop.sessions (note) VALUES ('load');
+  INSERT INTO shop.sessions VALUES (entry, 'load');
   INSERT INTO shop.contacts (shared, note) VALUES (customer % 2 = 0, 'load');
 
   SELECT min(id) INTO old_order FROM shop.orders WHERE node = this_node AND note NOT LIKE 'probe %';
@@ -65,7 +68,7 @@ BEGIN
     DELETE FROM shop.orders WHERE id = old_order;
   END IF;
 
-  INSERT INTO public.writes VALUES (gen_random_uuid()) RETURNING id INTO entry;
+  INSERT INTO public.writes VALUES (entry);
   RETURN entry;
 END $$;
 

@@ -20,7 +20,7 @@ import {
 } from './databases.ts';
 import type { Incident } from './incident.ts';
 import { probeArchive } from './oracle.ts';
-import { ordinaryLoad } from './ordinary.ts';
+import { addLargeTable, ordinaryLoad } from './ordinary.ts';
 import { takeBackup } from './situations.ts';
 
 /** The instance ids sort as their hosts do, so n1 starts with its replica first, and n2 with its primary. */
@@ -42,6 +42,8 @@ export type Loss = {
 type Shape = {
   /** The survivor must have a replica, which the operator promotes without waiting for the other hosts. */
   readonly promotesReplica?: boolean;
+  /** The operator interrupts the script while the new nodes are closed. */
+  readonly isInterrupted?: boolean;
   readonly strike: (incident: Incident, survivor: string) => Promise<Loss>;
 };
 
@@ -52,9 +54,15 @@ export const shapes: Readonly<Record<ShapeName, Shape>> = {
   young: { strike: loseWithYoungReplica, promotesReplica: true },
   site: { strike: destroySite },
   second: { strike: cutPower },
+  diverged: { strike: destroyAheadOfSubscriber },
+  interrupted: { strike: destroyOthers, isInterrupted: true },
+  large: { strike: destroyWithLargeTable },
 };
 
-export type ShapeName = 'return' | 'destroyed' | 'lagging' | 'young' | 'site' | 'second';
+/** `--all` and `--random` take these. The others are variations of `destroyed`. */
+export const basicShapes = ['return', 'destroyed', 'lagging', 'young', 'site', 'second'] as const;
+
+export type ShapeName = (typeof basicShapes)[number] | 'diverged' | 'interrupted' | 'large';
 
 /** By then, Swarm has noticed the loss, and nodes that have a replica are read-only. */
 const secondsToLogIn = 45;
@@ -81,6 +89,38 @@ async function destroyOthers(incident: Incident, survivor: string): Promise<Loss
   return { options: `--fenced ${destroyed.join()} --gone ${destroyed.join()}`, destroyed };
 }
 
+/** n3 misses the last 150 commits of n2, which n1 has. Only host-2 survives that with both of them. */
+async function destroyAheadOfSubscriber(incident: Incident, survivor: string): Promise<Loss> {
+  const { cluster, record } = incident;
+  await query(cluster, n3, "SELECT spock.sub_disable('sub_n2_n3', true)");
+  await query(cluster, n2, "UPDATE shop.customers SET note = 'changed' WHERE id % 100 = 7");
+  await commitMany(incident, n2, 150);
+  await record('n3 lacks at least 150 commits of n2');
+  const loss = await destroyOthers(incident, survivor);
+  await query(cluster, n3, "SELECT spock.sub_enable('sub_n2_n3', true)");
+  return loss;
+}
+
+async function destroyWithLargeTable(incident: Incident, survivor: string): Promise<Loss> {
+  const { cluster, record } = incident;
+  await addLargeTable(cluster, database);
+  const [size] = await query(cluster, n3, "SELECT pg_size_pretty(pg_database_size('app'))");
+  await record(`n3 has ${size}`);
+  return destroyOthers(incident, survivor);
+}
+
+/** These commits are acknowledged like those of the load, and have time to replicate. */
+async function commitMany(
+  { cluster, nodes }: Incident,
+  node: DatabaseNode,
+  count: number,
+): Promise<void> {
+  const ids = await runScript(cluster, node, `${ordinaryLoad};\n`.repeat(count));
+  const commits = nodes.find((one) => one.node === node)?.commits;
+  for (const id of ids.trim().split('\n')) commits?.push({ id, at: Date.now() });
+  await sleep(3000);
+}
+
 /** The replica stops receiving, while the other nodes get 100 more commits of its primary. */
 async function loseWithLaggingReplica(incident: Incident, survivor: string): Promise<Loss> {
   const { cluster, record } = incident;
@@ -100,8 +140,7 @@ async function loseWithLaggingReplica(incident: Incident, survivor: string): Pro
       'SELECT 1 FROM pg_stat_replication JOIN pg_stat_activity USING (pid) WHERE datname IS NULL';
     return (await query(cluster, node, sql)).length === 0 || sleep(2000, null);
   });
-  await runScript(cluster, node, `${ordinaryLoad};\n`.repeat(100));
-  await sleep(3000);
+  await commitMany(incident, node, 100);
   await record(`the replica of ${node.name} on ${survivor} lacks at least 100 commits`);
   const [loss] = await Promise.all([
     cutPower(incident, survivor),
@@ -136,11 +175,12 @@ async function loseWithYoungReplica(incident: Incident, survivor: string): Promi
 async function destroySite(incident: Incident, recoveryHost: string): Promise<Loss> {
   const { cluster } = incident;
   const { machine } = hostOf(cluster, recoveryHost);
-  const path = `/v1/databases/${database.id}/nodes/${n1.name}/backups`;
+  // The Control Plane may refuse to back up a node that has a replica.
+  const path = `/v1/databases/${database.id}/nodes/${n3.name}/backups`;
   await runTask(cluster, database.id, 'POST', path, { type: 'full' });
   const copy = join(cluster.network.state.directory, 'backup.tar');
   await copyFile(join(rootOf(machine), await takeBackup(incident, recoveryHost)), copy);
-  const [failure] = await probeArchive(cluster, n1);
+  const [failure] = await probeArchive(cluster, n3);
   if (failure !== undefined) throw new Error(failure);
 
   const others = othersOf(cluster, recoveryHost).join();
@@ -148,7 +188,7 @@ async function destroySite(incident: Incident, recoveryHost: string): Promise<Lo
   await destroy(incident, destroyed);
   await copyIn(machine, copy, '/root/backup.tar');
   const options = `--from /root/backup.tar --fenced ${others} --gone ${others}`;
-  return { options, destroyed, restored: n1.name };
+  return { options, destroyed, restored: n3.name };
 }
 
 /** Puts empty machines in the place of these hosts. */

@@ -25,7 +25,7 @@ can_query_database() {
 }
 
 # Prints the result of a query on any host's instance. The certificate comes from etcd, because this host may be a
-# new machine.
+# new machine. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local resources connection name directory search_path="${PATH}"
@@ -41,5 +41,6 @@ query_instance() {
   for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path+=":${directory}"; done
   PATH="${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${SCRATCH}/${instance}.ca_cert" \
     PGSSLCERT="${SCRATCH}/${instance}.superuser_cert" PGSSLKEY="${SCRATCH}/${instance}.superuser_key" \
-    with_timeout 30 psql -XAtw -d "${connection} user=pgedge sslmode=verify-ca connect_timeout=10" -c "${sql}"
+    with_timeout "${query_seconds:-30}" psql -XAtw \
+    -d "${connection} user=pgedge sslmode=verify-ca connect_timeout=10" -c "${sql}"
 }

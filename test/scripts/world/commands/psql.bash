@@ -25,14 +25,16 @@ respond() {
   fi
   case "${sql}" in
     'SELECT max(at)'*) echo '2026-11-03 02:00:00+00' ;;
+    *pg_temp.compare*) echo '{"repaired":[],"pending":[],"differing":{},"errors":[],"skipped":[]}' ;;
+    *'df -Pk'*) echo '{"size":50331648,"free":1073741824,"wal_rate":1000}' ;;
     *is_replaying*) print_state ;;
     *jsonb_each_text*) compare_commits "${sql}" ;;
     *has_large_objects*) print_profile ;;
-    *spock.exception_log* | *plan.duplicates*) echo '[]' ;;
     *spock_gen_slot_name*) print_peers ;;
     *get_lsn_from_commit_ts*) printf '%s\n' "${LSN}" ;;
-    *plan_recovery_* | *pg_replication_origin_advance*) ;;
-    *plan.found*) echo false ;;
+    *plan_recovery_* | *pg_replication_origin_advance* | *setval*) ;;
+    *default_transaction_read_only* | *pg_reload_conf*) ;;
+    *has_own_commits*) echo false ;;
     *'min(c.timestamp)'*) echo '"0"' ;;
     *spock.sync_event*) printf '%s\n' "${LSN}" ;;
     *spock.progress*) print_progress ;;
@@ -112,6 +114,7 @@ print_progress() {
   local number nodes=''
   for ((number = 1; number <= ${#HOSTS[@]}; number++)); do
     nodes+=", \"n${number}\": {\"slot\": \"slot\", \"lsn\": ${LSN}, \"received_until\": \"0\","
+    nodes+=' "received_at_least": "0",'
     nodes+=' "committed_at": "2026-11-03T02:00:00+00:00"}'
   done
   printf '{%s}\n' "${nodes#, }"

@@ -1,0 +1,14 @@
+# Reads the record of the promotion of $node, and the progress of $peer. Prints the state of its subscription:
+#   time       of the last commit that both have, or null if it has applied none recently
+#   position   where it can resume without skipping anything
+#   losses     how far each of the two has got in the commits of $node
+input.peers[$peer] as $promotion | ($promotion.last_commit | tonumber) as $last_commit | input[$node]
+| ((.last_applied // 0 | tonumber) > $last_commit) as $has_later_commits
+| ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)) as $is_ahead
+| {slot, $is_ahead,
+  time: (if $has_later_commits then $promotion.last_commit else .last_applied end),
+  position: ([.lsn, $promotion.position] | min),
+  losses: [{$node, origin: $node, after: $last_commit, reached: $last_commit},
+    {node: $peer, origin: $node,
+      after: (if $is_ahead or ($promotion.has_slot | not) then .received_at_least | tonumber else $last_commit end),
+      reached: (if $is_ahead then .received_until | tonumber else $last_commit end)}]}

@@ -1,0 +1,38 @@
+# Reads the verdict on a held node, and prints what happens to it and why, or how to go on.
+def names: map("\(.id) on \(.host)") | join(", ");
+def hosts: map(.host) | unique | join(",");
+def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
+  + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
+def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
+
+if .outcome == "promote" then
+  "Promoting \(.winner | describe)",
+  (select(.is_strictly_synchronous and (.answered | length) == 1)
+    | "WARNING: with synchronous_mode_strict, commits on \(.scope) wait until it has a replica again"),
+  (.left_out | select(. != []) | "At risk: any commit that only \(names) has"),
+  (.outdated | select(. != []) | "Data loss: \(describe_loss)")
+elif .outcome == "diverged" then
+  "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
+  "  \(.answered[] | describe)",
+  "Choose one, for example: bash recover.sh --promote \(.winner.id)",
+  "  \(.outdated | describe_loss)"
+elif .outcome == "lost" then
+  "\(.scope) has no instance left, and leaves its database with its hosts"
+elif .outcome == "paused" then
+  "WARNING: \(.scope) stays read-only, because its Patroni is paused, and so promotes nothing",
+  "  Run patronictl resume for \(.scope) on one of its instances, then run bash recover.sh again"
+elif .outcome == "starting" then
+  "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
+  "  Once it runs, run bash recover.sh on its host",
+  (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
+    "  \(.missing | describe_loss)")
+elif .answered == [] and all(.missing[]; .host == $host) then
+  "WARNING: \(.scope) has no data on \($host). If its disk is only unmounted, mount it and run bash recover.sh again"
+else
+  "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
+  "  Start it, and run bash recover.sh on its host",
+  (.missing | map(select(.host != $recovery_host)) | select(. != [])
+    | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
+  (select(.missing != .silent or .answered != [])
+    | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
+end

@@ -1,0 +1,140 @@
+# Compares a promoted node with each of its peers, records the commits that either lacks, and gives the peer its slot back.
+
+# Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
+finish_promotions() {
+  local scopes scope pairs peer own theirs name
+  local -a RESUMED=()
+  scopes=$(list_promotions)
+  for scope in ${scopes}; do open_promoted_node "${scope}"; done
+  pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
+  if [[ -z "${pairs}" ]]; then return 0; fi
+  while read -r scope peer own theirs name; do
+    resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+  done <<<"${pairs}"
+  # Only now can a promoted node receive anything from a peer that was promoted too.
+  while read -r scope peer own theirs name; do
+    if ! is_one_of "${scope}:${peer}" "${RESUMED[@]}"; then continue; fi
+    check_provider "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+  done <<<"${pairs}"
+}
+
+# Prints the nodes that have been given a primary, and have peers left to check.
+list_promotions() {
+  local scopes holds
+  scopes=$(get_keys_below plan-recovery/promotions/ | jq -r 'keys[]')
+  if [[ -z "${scopes}" ]]; then return 0; fi
+  holds=$(list_recorded_holds)
+  grep -vxF -f <(echo "${holds:-none}") <<<"${scopes}" || true
+}
+
+# Prints the promotions for which something can be done now.
+list_due_promotions() {
+  local records hold
+  records=$(get_keys_below plan-recovery/promotions/)
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  hold=$(get_hold_name)
+  { echo "${records}" && get_instances && get_keys_below /patroni/; } | jq_list_due_promotions -nr --arg hold "${hold}"
+}
+
+# Prints a line for each peer of a promoted node that answers or has been removed: see jq_list_peers.
+list_peers() {
+  local scope="$1"
+  local database="${scope%%:*}" database_file="${SCRATCH}/promoted.json" record
+  record=$(get_promotion "${scope}")
+  if ! jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
+  if ! get_database "${database}" >"${database_file}"; then
+    warn "could not read database ${database}, so the other nodes do not receive the changes of ${scope} yet"
+    return 0
+  fi
+  poll_until "${DEADLINE_FRESH}" "the nodes of ${database} on ${HOST}" ready probe_local_nodes "${scope}" || true
+  jq_list_peers -nr --arg node "${scope#*:}" - "${database_file}" "${SCRATCH}/profiles-${scope}" <<<"${record}"
+}
+
+# Prints ready once the promoted node answers, and so does every node that has an instance here and is not held.
+probe_local_nodes() {
+  local scope="$1"
+  local holds
+  holds=$(list_recorded_holds)
+  get_profiles "${scope%%:*}" "${SCRATCH}/promoted.json" >"${SCRATCH}/profiles-${scope}" || return
+  jq_list_silent_nodes -nr --arg node "${scope#*:}" --arg host "${HOST}" --rawfile holds <(echo "${holds}") \
+    "${SCRATCH}/promoted.json" "${SCRATCH}/profiles-${scope}"
+}
+
+resume_subscriber() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
+  local database="${scope%%:*}" node="${scope#*:}" sql progress slot=''
+  if [[ "${theirs}" != 'removed' ]]; then
+    sql=$(sql_progress)
+    progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}")
+    if [[ "${progress}" == 'null' ]]; then return 0; fi
+    slot=$(jq -r --arg node "${node}" '.[$node].slot // empty' <<<"${progress}")
+  fi
+  # A peer that has its slot has been checked, or has been added again.
+  if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" \
+    'any(.[$node].slots[]; . == $slot)' "${SCRATCH}/profiles-${scope}" >/dev/null; then
+    check_subscriber "$@" "${progress}"
+  fi
+  sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
+  # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a subscriber its slot back)
+  run query_instance "${database}" "${own}" "${name}" "${sql}"
+  RESUMED+=("${scope}:${peer}")
+}
+
+check_subscriber() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
+  local database="${scope%%:*}" node="${scope#*:}" state losses loss
+  state=$({ get_promotion "${scope}" && echo "${progress}"; } \
+    | jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}")
+  losses=$(jq -c '.losses[]' <<<"${state}")
+  for loss in ${losses}; do record_loss "${database}" "${loss}"; done
+  if jq -e .is_ahead <<<"${state}" >/dev/null; then
+    info "${peer} has the last commits of the old primary of ${scope}. They will be copied back when all nodes are up"
+  fi
+  move_subscription "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
+}
+
+move_subscription() {
+  local database="$1" peer="$2" name="$3" own="$4" theirs="$5" state="$6"
+  local fields slot position time sql exact='null'
+  fields=$(jq -r '"\(.slot) \(.position) \(.time)"' <<<"${state}")
+  read -r slot position time <<<"${fields}"
+  if [[ "${time}" != 'null' ]]; then
+    sql=$(sql_find_resume_position peer="${peer}" time="${time}")
+    # Change: psql SELECT pg_current_xact_id() (an empty transaction)
+    exact=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
+  fi
+  if [[ "${exact}" != 'null' ]]; then position="${exact}"; fi
+  sql=$(sql_move_subscription slot="${slot}" position="${position}")
+  # Irreversible: psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary)
+  run query_instance "${database}" "${theirs}" "${name}" "${sql}"
+}
+
+# A provider does not send again what the old primary has confirmed, even if the replica never got it.
+check_provider() {
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
+  local database="${scope%%:*}" record received_until sql resumed_at
+  record=$(get_promotion "${scope}")
+  if [[ "${theirs}" != 'removed' ]]; then
+    catch_up "${database}" "${name}" "${peer}" "${theirs}" "${own}" || return 0
+    received_until=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
+    sql=$(sql_first_applied provider="${peer}" after="${received_until}")
+    resumed_at=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
+    if [[ "${resumed_at}" == 'null' ]]; then return 0; fi
+    record_undelivered_commits "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" \
+      "${received_until}" "${resumed_at//\"/}"
+  fi
+  record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
+  save_promotion "${scope}" "${record}"
+}
+
+# Records a loss, unless the provider has committed nothing between two times in which a subscriber has received nothing.
+record_undelivered_commits() {
+  local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
+  local sql answer loss
+  sql=$(sql_has_own_commits after="${after}" before="${before}")
+  answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  if [[ "${answer}" == 'false' ]]; then return 0; fi
+  loss=$(jq -nc --arg node "${subscriber}" --arg origin "${provider}" --argjson after "${after}" \
+    --argjson before "${before}" '{$node, $origin, $after, $before}')
+  record_loss "${database}" "${loss}"
+}

@@ -1,0 +1,34 @@
+# Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
+#   source_node   a survivor that has everything the others received from the lost nodes. If none has, it is
+#                 any when the database $is_repaired, or else null
+#   losses        what each of the others has missed, or null if that is unknown
+#   findings      a sentence for each lost node on which the survivors differ or could not be compared
+def names: map(.node) | join(", ");
+# Commit times are exact. Positions are not: sync events and transactions without replicated rows move them too.
+def find_complete:
+  if all(.last_applied) then
+    (map(.last_applied | tonumber) | max) as $last | map(select(.last_applied | tonumber == $last))
+  else
+    (map(.lsn) | max) as $highest | [.[] | select(.lsn == $highest).last_applied | values] as $last
+    | map(select(.lsn == $highest or IN(.last_applied; $last[])))
+  end;
+def describe_loss($origin; $complete): {node, $origin, after: (.received_at_least // 0 | tonumber),
+  before: ($complete | map(.received_until // 0 | tonumber) | max)};
+def compare($lost):
+  map({node} + .progress[$lost] | .lsn = ([.lsn, .recorded_lsn] | max))
+  | map(select(.lsn == null)) as $unknown | find_complete as $complete | ($complete | map(.lsn) | max) as $highest
+  | def distance: if .lsn < $highest then "\($highest - .lsn) bytes of WAL behind" else "behind" end;
+  if $unknown != [] then
+      {incomplete: ., is_unknown: true, finding: "could not determine how much \($unknown | names) received from \($lost)"}
+    elif $complete != . then
+      (. - $complete) as $behind
+      | {incomplete: $behind, losses: ($behind | map(describe_loss($lost; $complete))), finding: (
+        "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
+        + ($behind | map("\(.node) is \(distance) (last commit \(.committed_at))")
+          | join("; ")))}
+    else empty end;
+
+[compare($lost / "," | .[])] as $results
+| {source_node: ((map(.node) - [$results[].incomplete[].node])[0] // (select($is_repaired) | .[0].node) // null),
+  findings: [$results[].finding],
+  losses: (if any($results[]; .is_unknown) then null else [$results[].losses[]] end)}

@@ -1,0 +1,152 @@
+# Completes a node that the Control Plane has copied or restored. Its copy subscribes only to the default replication
+# sets, puts every table into one of them, restarts all sequences and leaves materialized views empty.
+#
+# Each step starts from what Postgres shows, so it can be repeated. Verification names what is still missing afterwards.
+
+complete_node() {
+  local database="$1" node="$2"
+  get_database "${database}" >"${SCRATCH}/completion.json" || die_unreadable "${database}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_comparison "${database}" "${node}"
+  mark_as_rebuilt "${database}" "${node}"
+  close_gaps "${database}" "${node}" extension,set,table
+  copy_own_sets "${database}" "${node}"
+  close_gaps "${database}" "${node}" subscription
+  restore_sequences "${database}" "${node}"
+  close_gaps "${database}" "${node}" view
+  report_uncopied_data "${database}" "${node}"
+}
+
+# Prints ready if every node has answered, and has copied all its tables. Writes the node's comparison to a file.
+probe_comparison() {
+  local database="$1" node="$2"
+  local comparison_file="${SCRATCH}/comparison-${node}.json"
+  get_profiles "${database}" "${SCRATCH}/completion.json" \
+    | load_comparison "${database}" "${node}" >"${comparison_file}" \
+    && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${comparison_file}" || echo unknown
+}
+
+# Prints part of the comparison that probe_comparison has written for a node.
+read_comparison() {
+  local node="$1" filter="$2"
+  jq -r "${filter}" "${SCRATCH}/comparison-${node}.json"
+}
+
+# Runs statements on the primary of a node in the comparison.
+change_node() {
+  local database="$1" node="$2" target="$3" sql="$4"
+  local name instance
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
+  instance=$(read_comparison "${node}" ".profiles[\"${target}\"].instance")
+  run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
+}
+
+# Without an entry in the baseline, the next backup would record the node as it is now, with whatever it lacks.
+mark_as_rebuilt() {
+  local database="$1" node="$2"
+  local baseline
+  baseline=$(jq_mark_as_rebuilt -c "${SCRATCH}/comparison-${node}.json")
+  if [[ -z "${baseline}" ]]; then return 0; fi
+  save_baseline "${database}" <<<"${baseline}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_comparison "${database}" "${node}"
+}
+
+# Closes the gaps of these kinds that concern a node and need no decision. One that stays open fails verification.
+close_gaps() {
+  local database="$1" node="$2" kinds="$3"
+  local batches target sql
+  batches=$(jq_find_gaps -c "${SCRATCH}/comparison-${node}.json" \
+    | jq_batch_statements -r --arg node "${node}" --arg kinds "${kinds}")
+  if [[ -z "${batches}" ]]; then return 0; fi
+  while read -r target sql; do
+    sql=$(jq -r . <<<"${sql}")
+    # Change: psql ... (the replication sets, subscriptions, extensions and materialized views that the rebuilt node had)
+    change_node "${database}" "${node}" "${target}" "${sql}" || warn_failed_statement "${database}" "${target}"
+  done <<<"${batches}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_comparison "${database}" "${node}"
+}
+
+warn_failed_statement() {
+  local database="$1" node="$2"
+  local error
+  error=$(grep -m 1 ERROR "${SCRATCH}/output") || error='no answer in time'
+  warn "a statement on node ${node} of database ${database} failed: ${error}"
+}
+
+# Copies the tables that are only in sets of the user's own. Meanwhile the node's other subscriptions wait, and the source
+# first catches up with them. So whatever the copy lacks is still to come from the node that wrote it.
+copy_own_sets() {
+  local database="$1" node="$2"
+  local order source providers provider sql
+  order=$(jq_find_gaps -c "${SCRATCH}/comparison-${node}.json" \
+    | jq_plan_table_copy -nc "${SCRATCH}/comparison-${node}.json" -)
+  if [[ -n "${order}" ]]; then
+    source=$(jq -r .source <<<"${order}")
+    providers=$(jq -r '.others[]' <<<"${order}")
+    info "Copying the tables of the user's own replication sets from ${source} to ${node} in database ${database}"
+    sql=$(sql_suspend_subscriptions order="${order}")
+    # Change: psql SELECT spock.sub_disable(...) (on the rebuilt node, until its tables are copied)
+    change_node "${database}" "${node}" "${node}" "${sql}"
+    for provider in ${providers}; do wait_until_received "${database}" "${node}" "${source}" "${provider}"; done
+    sql=$(sql_copy_tables order="${order}")
+    # Change: psql SELECT spock.sub_resync_table(...) (on the rebuilt node)
+    change_node "${database}" "${node}" "${node}" "${sql}"
+    wait_for "${DEADLINE_TASK}" "the tables of ${node} in ${database}" ready probe_comparison "${database}" "${node}"
+  fi
+  if jq -e '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/comparison-${node}.json" >/dev/null; then
+    return 0
+  fi
+  close_gaps "${database}" "${node}" subscription
+  sql=$(sql_enable_subscriptions)
+  # Change: psql SELECT spock.sub_enable(...) (on the rebuilt node)
+  change_node "${database}" "${node}" "${node}" "${sql}"
+  providers=$(read_comparison "${node}" '.profiles[.rebuilt].subscriptions | keys[]')
+  for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
+}
+
+wait_until_received() {
+  local database="$1" node="$2" subscriber="$3" provider="$4"
+  local name from to
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
+  from=$(read_comparison "${node}" ".profiles[\"${provider}\"].instance")
+  to=$(read_comparison "${node}" ".profiles[\"${subscriber}\"].instance")
+  if ! catch_up "${database}" "${name}" "${provider}" "${from}" "${to}"; then
+    die 75 "node ${subscriber} of database ${database} does not catch up with ${provider}" \
+      "check the Postgres log of ${to}, then run this script again"
+  fi
+}
+
+restore_sequences() {
+  local database="$1" node="$2"
+  local sequences sequence sql
+  sequences=$(jq_plan_sequences -c "${SCRATCH}/comparison-${node}.json")
+  if [[ -z "${sequences}" ]]; then return 0; fi
+  while read -r sequence; do
+    sql=$(sql_restore_sequence sequence="${sequence}")
+    # Change: psql ALTER SEQUENCE ... (on the rebuilt node only: its old range, after its last key)
+    change_node "${database}" "${node}" "${node}" "${sql}" || warn_failed_statement "${database}" "${node}"
+  done <<<"${sequences}"
+}
+
+# Says what no other node could give to a copy.
+report_uncopied_data() {
+  local database="$1" node="$2"
+  local findings kind text
+  findings=$(jq_describe_uncopied_data -r "${SCRATCH}/comparison-${node}.json")
+  if [[ -z "${findings}" ]]; then return 0; fi
+  while read -r kind text; do
+    warn "database ${database}: ${text}"
+    if [[ "${kind}" == 'repair' ]]; then add_repair_note "${database}" "${text}"; fi
+  done <<<"${findings}"
+}
+
+# Under load, the Control Plane's copy overlaps with the first changes from a third node, and an update can lose against a
+# row that has just been copied. Verification reports whatever still differs afterwards.
+repair_copies() {
+  local database="$1" copied="$2"
+  local node nodes losses
+  nodes=$(jq -c '[.spec.nodes[].name]' "${SCRATCH}/completion.json")
+  losses=$(for node in ${copied}; do
+    read_comparison "${node}" 'select(.profiles[.rebuilt].source) | {node: .rebuilt}'
+  done | jq -sc .)
+  if [[ "${losses}" != '[]' ]]; then repair_rows "${database}" "${nodes}" "${losses}" >/dev/null; fi
+}

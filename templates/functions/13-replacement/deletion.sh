@@ -1,0 +1,114 @@
+# Deletes a database that has lost every node. The API keeps its hosts until it is gone, but cannot delete it: that
+# would wait forever for them.
+
+has_node_outside() {
+  local database="$1" hosts="$2"
+  local directory remaining
+  directory=$(get_database_directory "${database}")
+  remaining=$(build_removal_request "${hosts}" <"${directory}/request.json" | jq '.spec.nodes | length') \
+    || die_unreadable "${database}"
+  [[ "${remaining}" != 0 ]]
+}
+
+is_being_deleted() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e 'has("deleted")' "${directory}/record.json" >/dev/null
+}
+
+is_deletion_confirmed() {
+  local database="$1"
+  is_listed "${database}" "${OPTIONS['--delete-database']:-},${OPTIONS['--restore-database']:-}"
+}
+
+require_consent_to_delete() {
+  local databases=("$@")
+  local database unconfirmed='' restorable='' lost='' choices=''
+  for database in "${databases[@]}"; do
+    if is_being_deleted "${database}"; then continue; fi
+    if has_backup_repository "${database}"; then
+      restorable+="${restorable:+,}${database}"
+      if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+        require_reachable_repository "${database}"
+      fi
+    elif is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+      die 78 "database ${database} has no backup repository" "name it with --delete-database, not --restore-database"
+    else
+      warn "database ${database} has no backup repository: without those disks, its data is lost"
+      lost+="${lost:+,}${database}"
+    fi
+    if ! is_deletion_confirmed "${database}"; then unconfirmed+="${unconfirmed:+, }${database}"; fi
+  done
+  if [[ -z "${unconfirmed}" ]]; then return 0; fi
+  choices="${restorable:+ --restore-database ${restorable}}${lost:+ --delete-database ${lost}}"
+  die 78 "every node of ${unconfirmed} is on a host that is gone, or has no data on ${HOST}" \
+    "bring one of those hosts back, or mount the missing disk, if you can. Otherwise add${choices}"
+}
+
+describe_deletion() {
+  local database="$1"
+  if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+    echo "Delete database ${database}, which has no node left, so that it can be restored from its backups"
+  else
+    echo "Delete database ${database}, which has no node left"
+  fi
+}
+
+delete_database() {
+  local database="$1"
+  local directory hosts instances nodes
+  directory=$(get_database_directory "${database}")
+  hosts=$(jq -r '[.spec.nodes[].host_ids[]] | join(",")' "${directory}/request.json")
+  hosts=$(select_lost_hosts "${hosts}")
+  require_hosts_down "${hosts}"
+  require_unchanged_spec "${database}"
+  if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then request_restoration "${database}"; fi
+  # shellcheck disable=SC2016  # jq variables
+  edit_removal_record "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
+  instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
+  revoke_logins "${instances}"
+  show_closed_nodes "${database}" ''
+  remove_database_services "${database}"
+  forget_instance_resources "${database}"
+  delete_database_entry "${database}"
+  nodes=$(jq -r '[.spec.nodes[].name] | join(",")' "${directory}/request.json")
+  drop_holds "${database}" "${nodes}"
+  if ! is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+    info "To create ${database} again, with restore_config if it has backups, see its spec in ${DATA_DIR}/${RUN_DIR}/specs"
+  fi
+}
+
+delete_database_entry() {
+  local database="$1"
+  local task
+  # Irreversible: DELETE ${RECOVERY_API}/v1/databases/${database}?force=true
+  task=$(run_api_task DELETE "/v1/databases/${database}?force=true")
+  wait_for "${DEADLINE_TASK}" "the deletion of ${database}" 'absent|failed' probe_database_state "${database}"
+  if [[ "${LAST_STATE}" == 'failed' ]]; then
+    die 1 "the deletion of ${database} failed" \
+      "see GET /v1/databases/${database}/tasks/${task} for the cause, then run this script again"
+  fi
+}
+
+# Leaves only the resources that can still be deleted: the network, the backup schedules, Patroni's keys in etcd, and
+# the monitors on hosts that are up. No directory is among them, so no data is deleted.
+forget_instance_resources() {
+  local database="$1"
+  local healthy stored
+  healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
+  stored=$(get_stored_value "/resource_state/${database}" \
+    | jq_keep_deletable_resources -c --argjson healthy "${healthy}")
+  if [[ -z "${stored}" ]]; then return 0; fi
+  # Irreversible: etcdctl put <key root>/resource_state/${database} (bypasses the API, to drop the lost instances)
+  run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${stored}"
+}
+
+# Prints a database's state, absent or unknown.
+probe_database_state() {
+  local database="$1"
+  local databases
+  databases=$(get_databases) \
+    && jq -r --arg id "${database}" 'map(select(.id == $id) | .state // "unknown")[0] // "absent"' <<<"${databases}" \
+    || echo unknown
+}

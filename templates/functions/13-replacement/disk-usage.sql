@@ -1,0 +1,10 @@
+-- The bytes that this instance holds, that are free on the disk of its WAL, and that it has lately written to it per second.
+-- Writes: a temporary table, for the output of df
+SET TRANSACTION READ WRITE;
+SET spock.enable_ddl_replication = off;
+CREATE TEMP TABLE disk (line text);
+COPY disk FROM PROGRAM 'df -Pk pg_wal/';
+SELECT jsonb_build_object('size', (SELECT sum(pg_database_size(oid)) FROM pg_database),
+  'free', (SELECT max(substring(line FROM '(\d+) +\d+% ')::numeric) * 1024 FROM disk),
+  'wal_rate', round(wal_bytes / greatest(extract(epoch FROM now() - stats_reset), 600)))
+FROM pg_stat_wal

@@ -1,0 +1,7 @@
+# Reads the result of disk-usage.sql for each surviving instance, with its `id`. Prints a sentence for each that may not have
+# room for the WAL that it retains during a copy, at 10 MB/s and with ten minutes for the rest.
+def megabytes: "\(. / 1048576 | ceil) MB";
+
+(map(.size) | max / 10485760 + 600) as $seconds
+| .[] | (.wal_rate * $seconds) as $wal | select(.free and $wal > .free)
+| "\(.id) has \(.free | megabytes) free, but may have to retain \($wal | megabytes) of WAL during the copy. Make room first"

@@ -1,0 +1,345 @@
+# Removes a permanently lost host from its databases and from the cluster.
+
+# The API also removes a host that is running, so this is checked here: at first, and again before each removal.
+require_hosts_down() {
+  local hosts="$1"
+  local host states fix='run bash recover.sh there. To remove it anyway, stop its Control Plane first'
+  # A host that is off only shows by a timeout, so all are probed at once.
+  states=$(
+    for host in ${hosts//,/ }; do echo "${host}=$(probe_lost_host "${host}")" & done
+    wait
+  )
+  for host in ${hosts//,/ }; do
+    if ! is_listed "${host}=closed" "${states}"; then
+      if ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" 'closed|serving|uninitialized' \
+        probe_lost_host "${host}"; then
+        die 75 "${host} is still listening on ${LAST_STATE}" "${fix}"
+      elif [[ "${LAST_STATE}" == 'serving' ]]; then
+        die 78 "${host} is running and serves a cluster" "${fix}"
+      fi
+    fi
+    # A host stays healthy in the API for 30 s after it stops.
+    wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" 'down|absent' probe_host_entry "${host}"
+  done
+}
+
+# A host that has been removed already loses nothing by this run, and may be joining again.
+require_other_hosts_down() {
+  local subject="$1" lost_hosts="$2"
+  local host others=''
+  for host in ${lost_hosts//,/ }; do
+    if [[ "${host}" != "${subject}" ]] && is_registered "${host}"; then others+="${others:+,}${host}"; fi
+  done
+  require_hosts_down "${others}"
+}
+
+# Prints closed, serving, uninitialized (which is its replacement), or the endpoints that accept connections.
+# A host that the inventory lacks is probed at the addresses in its entry, on this host's ports.
+probe_lost_host() {
+  local host="$1"
+  local api_url="${API_URL_OF["${host}"]:-${API_URL}}" addresses address url listening state
+  local -a endpoints=()
+  addresses="${ADDRESSES_OF["${host}"]:-$(get_host_field "${host}" '.peer_addresses[]?')}"
+  addresses+=" ${FORMER_ADDRESS_OF["${host}"]:-}"
+  for address in ${addresses}; do
+    for url in "${api_url}" "${PEER_URL_OF["${host}"]:-${PEER_URL}}" ${CLIENT_URL_OF["${host}"]:-}; do
+      endpoints+=("$(get_url_at "${url}" "${address}")")
+    done
+  done
+  listening=$(get_listening 1.3 "${endpoints[@]}") # allows for one lost packet
+  for address in ${addresses}; do
+    url=$(get_url_at "${api_url}" "${address}")
+    if is_listed "${url}" "${listening}" && state=$(probe_api "${url}") && [[ "${state}" != 'unknown' ]]; then
+      listening="${state}"
+    fi
+  done
+  echo "${listening:-closed}"
+}
+
+exit_if_removed() {
+  local host="$1"
+  local state members
+  state=$(probe_host_entry "${host}")
+  members=$(get_members_of "${host}")
+  if [[ "${state}" == 'absent' && -z "${members}" ]]; then exit_already_done; fi
+}
+
+# Prints up, down, absent or unknown.
+probe_host_entry() {
+  local host="$1"
+  # shellcheck disable=SC2016  # jq variables
+  api_query /v1/hosts -r --arg host "${host}" '.hosts | map(select(.id == $host).status.state)
+    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' || echo unknown
+}
+
+# Prints those of the named hosts that the cluster lists as down. A named host that is up stays.
+select_lost_hosts() {
+  local named_hosts="$1"
+  jq -r --arg named "${named_hosts}" '
+    $named / "," - [""] - map(select(.status.state | IN("unreachable", "unknown") | not).id) | unique | join(",")' \
+    <<<"${HOST_ENTRIES}"
+}
+
+# Finds the databases that have anything on the lost hosts, and checks all of their updates before the first one is
+# sent. Sets REMOVALS to those with a surviving node, and DELETIONS to the rest.
+plan_removals() {
+  local lost_hosts="$1"
+  local database directory hosts lost
+  local -a promoting=()
+  REMOVALS=() DELETIONS=()
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    hosts=$(jq -r --arg lost "${lost_hosts}" '
+      [(.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
+      | map(select(IN($lost / "," | .[]))) | unique | join(",")' "${directory}/database.json")
+    if [[ -z "${hosts}" ]] && has_node_outside "${database}" "${HOST}"; then continue; fi
+    # If this host is a new machine, its own missing instances would make the update fail.
+    lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
+    if [[ -n "${lost}" ]]; then
+      require_all_instances_lost "${database}" "${lost}"
+      warn "database ${database} has no data on ${HOST}, so ${HOST} leaves it too. If a disk is only unmounted, mount it first"
+      hosts+="${hosts:+,}${HOST}"
+    fi
+    if is_being_deleted "${database}" || ! has_node_outside "${database}" "${hosts}"; then
+      DELETIONS+=("${database}")
+    elif [[ -n "${hosts}" ]]; then
+      plan_removal "${database}" "${hosts}" 'add --also'
+      if is_awaiting_promotion "${database}"; then promoting+=("${database}"); else REMOVALS+=("${database}"); fi
+    fi
+  done
+  require_consent_to_delete "${DELETIONS[@]}"
+  for database in "${REMOVALS[@]}"; do wait_for_primaries "${database}"; done
+  require_comparable_survivors "${REMOVALS[@]}"
+  REMOVALS+=("${promoting[@]}") # They go last, and their own jobs wait and compare.
+}
+
+# A host can only leave a database as a whole, which must not cost it an instance that still has its data.
+require_all_instances_lost() {
+  local database="$1" lost="$2"
+  local directory intact
+  directory=$(get_database_directory "${database}")
+  intact=$(jq -r --arg host "${HOST}" --arg lost "${lost}" \
+    '[.instances[]? | select(.host_id == $host).id] - $lost / "\n" | join(", ")' "${directory}/database.json")
+  if [[ -n "${intact}" ]]; then
+    die 78 "the data of ${lost} is missing on ${HOST}, but that of ${intact} is not" \
+      'mount the missing disk, then run this script again'
+  fi
+}
+
+# Writes removal.json, the request that takes the hosts out of a database. They must all leave in one
+# update, because an update for one would wait forever for the others.
+plan_removal() {
+  local database="$1" hosts="$2" fix_for_lost_host="$3"
+  local directory
+  directory=$(get_database_directory "${database}")
+  if ! jq -e 'any(has("etcd_mode"))' <<<"${HOST_ENTRIES}" >/dev/null; then
+    die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
+      'upgrade the Control Plane first'
+  fi
+  echo "${hosts}" >"${directory}/removed-hosts"
+  build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/removal.json"
+  require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
+}
+
+is_awaiting_promotion() {
+  local database="$1"
+  local directory state
+  directory=$(get_database_directory "${database}")
+  jq -e 'any(.spec.nodes[]; .host_ids[1])' "${directory}/request.json" >/dev/null || return 1
+  state=$(probe_primaries "${database}" "${directory}/removal.json")
+  [[ "${state}" != 'ready' ]]
+}
+
+# An update fails while a node has no primary. A failed database may never get one, so its update is attempted regardless.
+wait_for_primaries() {
+  local database="$1"
+  local directory state primaries hosts
+  directory=$(get_database_directory "${database}")
+  state=$(jq -r .state "${directory}/database.json")
+  if ! is_one_of "${state}" available degraded || is_released "${database}"; then return 0; fi
+  primaries=$(probe_primaries "${database}" "${directory}/removal.json")
+  if [[ "${primaries}" == 'ready' ]]; then return 0; fi
+  require_no_hold "${database}" "${directory}/removal.json" # waiting would not end it
+  if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
+    probe_primaries "${database}" "${directory}/removal.json"; then
+    hosts=$(<"${directory}/removed-hosts")
+    die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
+      "if a primary still runs on ${hosts}, power its host off, so that its replica takes over. Then run this script again"
+  fi
+}
+
+# Since Control Plane 1.0, removing a host updates every database that can be modified, and so waits for all their hosts.
+require_removable_host() {
+  local lost_hosts="$1"
+  local version database directory
+  version=$(api_query /v1/version -r '.version // "unknown"') \
+    || die 75 "could not read the Control Plane's version from ${RECOVERY_API}" 'run this script again'
+  if [[ ! "${version}" =~ ^v?[1-9][0-9]*\. ]]; then return 0; fi
+  load_databases
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    if jq -e '.state | IN("available", "degraded", "failed")' "${directory}/database.json" >/dev/null; then
+      require_valid_update "${database}" "${directory}/request.json" "${lost_hosts}" 'add --also'
+    fi
+  done
+}
+
+# Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
+build_removal_request() {
+  local hosts="$1"
+  jq_remove_hosts -c --arg hosts "${hosts}"
+}
+
+# Adds an entry to record.json for each host that is leaving.
+plan_removal_record() {
+  local database="$1"
+  local directory hosts voters size record
+  directory=$(get_database_directory "${database}")
+  hosts=$(<"${directory}/removed-hosts")
+  voters=$(get_voters)
+  get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
+  size=$(get_disk_usage "${database}" | jq 'map(.size) | max')
+  record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg voters "${voters}" --argjson size "${size}" \
+    "${directory}"/{with-ports,database,comparison,record}.json)
+  echo "${record}" >"${directory}/record.json"
+}
+
+# Prints request.json with the ports that the Control Plane has chosen, which it forgets with their instances.
+get_request_with_ports() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  get_database_resources "${database}" | jq_keep_ports -nc "${directory}/request.json" -
+}
+
+# Saves every database's spec, without secrets, as it was before the first removal.
+save_database_specs() {
+  local database directory
+  if [[ -e "${RUN_DIR}/specs" ]]; then return 0; fi
+  run mkdir -p -- "${RUN_DIR}/specs.new"
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    jq_redact_spec "${directory}/database.json" >"${SCRATCH}/redacted.json"
+    run cp -- "${SCRATCH}/redacted.json" "${RUN_DIR}/specs.new/${database}"
+  done
+  run mv -T -- "${RUN_DIR}/specs.new" "${RUN_DIR}/specs"
+}
+
+# Prints the nodes that have no host left in removal.json, separated by commas.
+get_dropped_nodes() {
+  local directory="$1"
+  jq -sr 'map([.spec.nodes[].name]) | .[0] - .[1] | join(",")' "${directory}/request.json" "${directory}/removal.json"
+}
+
+describe_removal() {
+  local database="$1"
+  local directory hosts nodes
+  directory=$(get_database_directory "${database}")
+  hosts=$(<"${directory}/removed-hosts")
+  nodes=$(get_dropped_nodes "${directory}")
+  echo "Remove ${hosts//,/, } from database ${database}${nodes:+, dropping ${nodes//,/, }}"
+}
+
+remove_database_hosts() {
+  local database="$1"
+  local directory hosts others nodes
+  directory=$(get_database_directory "${database}")
+  hosts=$(<"${directory}/removed-hosts")
+  if [[ ! -e "${directory}/comparison.json" ]]; then
+    wait_for_primaries "${database}"
+    require_comparable_survivors "${database}"
+  fi
+  others=$(select_lost_hosts "${hosts}")
+  require_hosts_down "${others}"
+  converge_survivors "${database}"
+  plan_removal_record "${database}"
+  # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
+  update_database "${database}" removal "remove_host=${hosts//,/'&remove_host='}"
+  edit_removal_record "${database}" 'del(.update)'
+  nodes=$(get_dropped_nodes "${directory}")
+  # When: a dropped node had replicas
+  drop_holds "${database}" "${nodes}"
+}
+
+revoke_removed_logins() {
+  local lost_hosts="$1"
+  local database directory instances
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    instances=$(jq -r --arg lost "${lost_hosts}" '.hosts[$lost / "," | .[]].instances[]?' "${directory}/record.json")
+    revoke_logins "${instances}"
+  done
+}
+
+# The Control Plane leaves the etcd users of lost instances behind. With one, an old disk could boot into a writable
+# primary.
+revoke_logins() {
+  local instances="$1"
+  local instance users
+  for instance in ${instances}; do
+    # Irreversible: etcdctl user delete instance-<instance>
+    if run etcdctl_timed user delete "instance-${instance}"; then continue; fi
+    if ! users=$(etcdctl_timed user list) || is_listed "instance-${instance}" "${users}"; then
+      die 75 "could not delete the etcd user instance-${instance}" 'run this script again'
+    fi
+  done
+}
+
+# An update that finished between two runs has left its note, which would make a later removal look finished too.
+forget_finished_removals() {
+  local database update
+  for database in "${DATABASES[@]}"; do
+    update=$(get_noted_update "${database}") || die_unreadable "${database}"
+    if jq -e '.kind == "removal" and .outcome == "completed"' <<<"${update:-null}" >/dev/null; then
+      edit_removal_record "${database}" 'del(.update)'
+    fi
+  done
+}
+
+# Also removes the etcd member that a failed join left behind.
+remove_host_entry() {
+  local host="$1"
+  local state task=''
+  forget_finished_removals
+  state=$(probe_host_entry "${host}")
+  if [[ "${state}" != 'absent' ]]; then
+    # Other steps have changed things by now, so a refusal is only a temporary failure.
+    (require_hosts_down "${host}") || exit 75
+    (require_removable_host "${host}") || exit 75
+    # Change: etcdctl del plan-recovery/retired/${host}
+    run etcdctl_timed del "plan-recovery/retired/${host}"
+    # Irreversible: DELETE ${RECOVERY_API}/v1/hosts/${host}
+    task=$(run_api_task DELETE "/v1/hosts/${host}")
+  fi
+  if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
+    wait_for_task "the removal of ${host}" "/v1/hosts/${host}/tasks/${task}"
+    require_completed_task "the removal of ${host}"
+  fi
+  wait_for "${DEADLINE_TASK}" "${host} to leave the host list" absent probe_host_entry "${host}"
+  remove_etcd_member "${host}"
+}
+
+remove_etcd_member() {
+  local host="$1"
+  local member_ids member_id
+  member_ids=$(get_members_of "${host}" | awk '{ print $1 }')
+  for member_id in ${member_ids}; do
+    # Irreversible: etcdctl member remove <the member of ${host}>
+    run etcdctl_timed member remove "${member_id}"
+  done
+}
+
+# Succeeds if --retire names the host, and the cluster does not know yet that it will not be replaced.
+is_retirement_pending() {
+  local host="$1"
+  local retired
+  is_listed "${host}" "${OPTIONS[--retire]:-}" || return 1
+  retired=$(etcdctl_timed get --print-value-only "plan-recovery/retired/${host}") || retired=''
+  [[ -z "${retired}" ]]
+}
+
+record_retirement() {
+  local host="$1"
+  # Change: etcdctl put plan-recovery/retired/${host}
+  run etcdctl_timed put "plan-recovery/retired/${host}" <<<yes
+}

@@ -1,0 +1,266 @@
+# Creates a database that has lost every node again, from its pgBackRest repository. Only one node is restored, and
+# the others are then added from it: nodes that are restored separately do not hold the same rows.
+
+# Stores what the restoration needs in etcd, under plan-recovery/restore/DATABASE, until the database is back:
+#   request        the complete old spec
+#   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
+#   attempt        the id of the new repository in the last request, by which a rerun recognizes its database
+#   revised        the old spec with the versions and the repositories of that attempt
+request_restoration() {
+  local database="$1"
+  local request tasks order
+  request=$(get_request_with_ports "${database}") || die_unreadable "${database}"
+  tasks=$(get_database_tasks "${database}") || die_unreadable "${database}"
+  order=$(jq_order_restoration -nc --arg database "${database}" <<<"${request} ${tasks}")
+  # Change: etcdctl put plan-recovery/restore/${database}
+  run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
+}
+
+list_requested_restorations() {
+  etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
+}
+
+# Sets RESTORATIONS to the databases that can be restored now, and writes these files for each:
+#   order.json      see request_restoration
+#   attempts.json   one revision of the old spec per line, to be tried in this order
+#   creation.json   the request for the first of them
+plan_restorations() {
+  local requested database directory
+  requested=$(list_requested_restorations) || die 75 'could not list the databases to restore' 'run this script again'
+  for database in ${requested}; do
+    if ! is_listed "${database}" "${OPTIONS[--database]:-${database}}"; then continue; fi
+    plan_restoration "${database}"
+    directory=$(get_database_directory "${database}")
+    if [[ -s "${directory}/creation.json" ]]; then RESTORATIONS+=("${database}"); fi
+  done
+}
+
+plan_restoration() {
+  local database="$1"
+  local directory candidates node
+  directory=$(get_database_directory "${database}")
+  mkdir -p -- "${directory}"
+  etcdctl_timed get --print-value-only "plan-recovery/restore/${database}" >"${directory}/order.json" \
+    || die_unreadable "${database}"
+  node="${OPTIONS['--source-node']:-$(jq -r .source_node "${directory}/order.json")}"
+  candidates=$(jq -r '.request.spec | .backup_config as $inherited
+    | [.nodes[] | select((.backup_config // $inherited).repositories[0]).name] | join(",")' "${directory}/order.json")
+  if ! is_listed "${node}" "${candidates}"; then
+    die 78 "database ${database} has no backups of a node ${node}" \
+      "add --database ${database} --source-node NODE: ${candidates//,/ or }"
+  fi
+  plan_attempts "${database}" "${node}"
+  head -n 1 -- "${directory}/attempts.json" | build_creation_request "${database}" "${node}" >"${directory}/creation.json"
+  if [[ ! -s "${directory}/creation.json" ]]; then
+    warn "database ${database} is restored once a host of its node ${node} has joined. To restore another node, add \
+--database ${database} --source-node NODE: ${candidates//,/ or }"
+  fi
+}
+
+plan_attempts() {
+  local database="$1" node="$2"
+  local directory unreachable problem
+  directory=$(get_database_directory "${database}")
+  jq_choose_versions -nc "${directory}/order.json" - <<<"${HOST_ENTRIES}" >"${directory}/revised.json"
+  problem=$(jq -r '.problem // empty' "${directory}/revised.json")
+  if [[ -n "${problem}" ]]; then
+    die 78 "database ${database} cannot be restored: ${problem}" \
+      'install the same version on all of its hosts, restart their Control Planes, then run this script again'
+  fi
+  unreachable=$(list_unreachable_repositories "${database}" "${directory}/revised.json")
+  jq_list_restore_attempts -c --arg node "${node}" --arg unreachable "${unreachable}" "${directory}/revised.json" \
+    >"${directory}/attempts.json"
+}
+
+# Prints a request that restores one node of the spec on standard input, or nothing if none of its hosts is up.
+build_creation_request() {
+  local database="$1" node="$2"
+  local healthy
+  healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
+  jq_build_creation_request -c --arg id "${database}" --arg node "${node}" --argjson healthy "${healthy}" \
+    | assign_new_repositories
+}
+
+# Prints a request with the script that gets the Control Plane through the replication sets of the restored data.
+add_restore_script() {
+  local request_file="$1"
+  local name statements settings script
+  name=$(jq -r .spec.database_name "${request_file}")
+  # Change: psql DELETE FROM replication_set_table ... (run by the Control Plane, before it creates Spock again)
+  statements=$(sql_prepare_replication_sets)
+  settings=$(sql_set_statements database="${name}" statements="${statements}")
+  script=$(sql_run_in_database)
+  jq -c --arg settings "${settings}" --arg script "${script}" '.spec.scripts.post_init = [$settings, $script]' \
+    "${request_file}"
+}
+
+describe_restoration() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq_describe_restoration -r "${directory}/creation.json"
+}
+
+restore_from_repository() {
+  local database="$1"
+  local directory task node voters
+  directory=$(get_database_directory "${database}")
+  if is_created_by_others "${database}"; then
+    info "Database ${database} has been created by somebody else, and is left as it is"
+    close_restoration "${database}"
+    return
+  fi
+  task=$(find_restoration_to_resume "${database}")
+  if [[ -n "${task}" ]]; then wait_for_restore "${database}" "${task}"; fi
+  if [[ -z "${task}" || -n "${RESTORE_FAILURE}" ]]; then try_repositories "${database}" "${task}"; fi
+  load_database "${database}"
+  report_restore_point "${database}"
+  report_dropped_repositories "${database}"
+  node=$(jq -r '.spec.nodes[0].name' "${directory}/request.json")
+  complete_nodes "${database}" "${node}"
+  voters=$(get_voters)
+  record_missing_hosts "${database}" "${voters}"
+  close_restoration "${database}"
+  plan_addition "${database}" "${REGISTERED_HOSTS}" "${voters}"
+  rebuild_database "${database}"
+}
+
+# Restores from each repository in turn, until one works. After a resumed attempt, it goes on with the next.
+try_repositories() {
+  local database="$1" resumed_task="$2"
+  local directory node revised task description
+  local -a attempts
+  directory=$(get_database_directory "${database}")
+  node=$(jq -r '.spec.nodes[0].name' "${directory}/creation.json")
+  mapfile -t attempts < <(jq -sc --arg resumed "${resumed_task}" '.[0].revised as $last | .[1:]
+    | .[(select($resumed != "") | index([$last]) // -1 | . + 1) // 0:][]' "${directory}"/{order,attempts}.json)
+  for revised in "${attempts[@]}"; do
+    build_creation_request "${database}" "${node}" <<<"${revised}" >"${directory}/creation.json"
+    if [[ -n "${RESTORE_FAILURE:-}" ]]; then
+      description=$(describe_restoration "${database}")
+      warn "the restore of ${database} failed: ${RESTORE_FAILURE}"
+      info "${description}"
+    fi
+    task=$(create_from_repository "${database}" "${revised}")
+    wait_for_restore "${database}" "${task}"
+    if [[ -z "${RESTORE_FAILURE}" ]]; then return 0; fi
+  done
+  die 1 "the restore of ${database} failed: ${RESTORE_FAILURE}" "check that its host can read the repository, then run \
+this script again. To restore the backups of another node, add --database ${database} --source-node NODE"
+}
+
+# Sets RESTORE_FAILURE to the task's error, if any. Exits if the data came back, because no other repository would help.
+wait_for_restore() {
+  local database="$1" task="$2"
+  local resources
+  wait_for_task "the restore of ${database}" "/v1/databases/${database}/tasks/${task}"
+  RESTORE_FAILURE=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
+  if [[ -z "${RESTORE_FAILURE}" ]]; then return 0; fi
+  if jq -e '.status == "canceled"' "${SCRATCH}/task.json" >/dev/null; then
+    die 1 "the restore of ${database} failed: it was cancelled" 'run this script again to start over'
+  fi
+  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
+  if jq -e 'any(.["database.postgres_database"][]?; .)' <<<"${resources}" >/dev/null; then
+    die 1 "the data of ${database} was restored, but the Control Plane then failed to set it up: ${RESTORE_FAILURE}" \
+      "the backups are readable. See GET /v1/databases/${database}/tasks/${task}/log, fix the cause, then run this \
+script again, which restores the data again"
+  fi
+}
+
+report_dropped_repositories() {
+  local database="$1"
+  local directory dropped
+  directory=$(get_database_directory "${database}")
+  dropped=$(jq -r 'def repositories: [.spec | ., .nodes[] | .backup_config.repositories[]?];
+    (.request | repositories) - (.revised // .request | repositories) | map(.id // .type) | unique | join(", ")' \
+    "${directory}/order.json")
+  if [[ -n "${dropped}" ]]; then
+    warn "database ${database} no longer backs up to repository ${dropped}. Once that works, add it with a new id"
+  fi
+}
+
+is_created_by_others() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  [[ -e "${directory}/database.json" ]] && jq -ne 'input.attempt as $attempt
+    | $attempt == null or input.spec.nodes[0].backup_config.repositories[0].id != $attempt' \
+    "${directory}"/{order,database}.json >/dev/null
+}
+
+close_restoration() {
+  local database="$1"
+  # Change: etcdctl del plan-recovery/restore/${database}
+  run etcdctl_timed del "plan-recovery/restore/${database}"
+}
+
+# Succeeds if other nodes will be copied from the restored one right away.
+has_nodes_to_follow() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -ne --arg registered "${REGISTERED_HOSTS}" 'input.spec.nodes[0].name as $restored
+    | any(input.request.spec.nodes[] | select(.name != $restored).host_ids[]; IN($registered / "\n" | .[]))' \
+    "${directory}"/{creation,order}.json >/dev/null
+}
+
+# Prints the task that is creating the database, or has done so.
+find_restoration_to_resume() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  if [[ ! -e "${directory}/database.json" ]]; then return 0; fi
+  get_database_tasks "${database}" \
+    | jq -r 'map(select(.type == "create")) | last | select(.status | IN("pending", "running", "completed")).task_id' \
+    || die_unreadable "${database}"
+}
+
+# Prints the task. What a failed attempt has left is deleted first, unless somebody has repaired it.
+create_from_repository() {
+  local database="$1" revised="$2"
+  local directory state order
+  directory=$(get_database_directory "${database}")
+  state=$(probe_database_state "${database}")
+  case "${state}" in
+    absent) ;;
+    failed) delete_database_entry "${database}" ;;
+    *)
+      die 75 "the restore of ${database} failed, but the database is ${state} now" \
+        "to restore it again, delete it through the API and run this script again"
+      ;;
+  esac
+  order=$(jq -sc '.[0] + {attempt: .[1].spec.nodes[0].backup_config.repositories[0].id, revised: .[2]}' \
+    "${directory}"/{order,creation}.json - <<<"${revised}")
+  echo "${order}" >"${directory}/order.json"
+  # Change: etcdctl put plan-recovery/restore/${database}
+  run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
+  add_restore_script "${directory}/creation.json" >"${SCRATCH}/restore-request.json"
+  # Change: POST ${RECOVERY_API}/v1/databases (with restore_config)
+  run_api_task POST /v1/databases "${SCRATCH}/restore-request.json"
+}
+
+report_restore_point() {
+  local database="$1"
+  local directory instance name created_at sql time
+  directory=$(get_database_directory "${database}")
+  read -r instance created_at name < <(jq -r '"\(.instances[0].id) \(.created_at) \(.spec.database_name)"' \
+    "${directory}/database.json")
+  sql=$(sql_last_restored_commit created_at="${created_at}")
+  time=$(retry_once query_instance "${database}" "${instance}" "${name}" "${sql}" 2>/dev/null) || time=''
+  if [[ -n "${time}" ]]; then
+    info "Data loss: database ${database} is restored to ${time}, its last commit in the repository. Later ones are lost"
+  else
+    warn "database ${database} is restored, but the time of its last commit could not be read. Check its newest rows"
+  fi
+}
+
+# From here on, the other hosts are added like any that were removed. So is this one, if it had other nodes or services.
+record_missing_hosts() {
+  local database="$1" voters="$2"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq_list_missing_hosts -nc "${directory}"/{order,request}.json >"${SCRATCH}/missing.json"
+  # shellcheck disable=SC2016  # jq variables
+  edit_removal_record "${database}" --slurpfile missing "${SCRATCH}/missing.json" --arg voters "${voters}" \
+    --arg moved "${MOVES}" '. + $missing[0] | .voters = $voters / "\n" | .moved = $moved / "\n"'
+}

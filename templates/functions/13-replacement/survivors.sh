@@ -1,0 +1,111 @@
+# Makes the surviving Spock nodes equal before a lost node is removed. Spock does not forward changes, so what only one
+# survivor has received would never reach the others.
+
+# Prints {node, progress} for each given node. The progress is null if the node could not be queried.
+get_survivor_progress() {
+  local database="$1" database_file="$2" nodes=("${@:3}")
+  local sql name node primary progress
+  sql=$(sql_progress)
+  name=$(jq -r .spec.database_name "${database_file}")
+  for node in "${nodes[@]}"; do
+    primary=$(jq -r --arg node "${node}" \
+      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
+    if [[ -z "${primary}" ]]; then
+      progress='null'
+    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" \
+      2>"${SCRATCH}/query-error"); then
+      warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
+      progress='null'
+    fi
+    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
+  done
+}
+
+# Prints ready if every node in the request has a primary on one of the request's hosts.
+probe_primaries() {
+  local database="$1" request_file="$2"
+  get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null \
+    || echo unknown
+}
+
+# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
+compare_survivors() {
+  local database="$1"
+  local directory lost_nodes is_repaired=true
+  local -a survivors
+  directory=$(get_database_directory "${database}")
+  get_database "${database}" >"${directory}/status.json"
+  mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
+  lost_nodes=$(get_dropped_nodes "${directory}")
+  if is_divergence_accepted "${database}"; then is_repaired=false; fi
+
+  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
+    jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: [], losses: []}'
+  else
+    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
+      | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson is_repaired "${is_repaired}"
+  fi >"${directory}/comparison.json"
+}
+
+# Reports every difference between survivors. Exits if one can neither be repaired nor has been accepted.
+require_comparable_survivors() {
+  local databases=("$@")
+  local database directory findings finding unknown=''
+  for database in "${databases[@]}"; do
+    directory=$(get_database_directory "${database}")
+    compare_survivors "${database}"
+    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    if [[ -z "${findings}" ]]; then continue; fi
+    while read -r finding; do info "Database ${database}: ${finding}"; done <<<"${findings}"
+    if is_divergence_accepted "${database}"; then
+      report_accepted_divergence "${database}"
+    elif jq -e '.losses == null' "${directory}/comparison.json" >/dev/null; then
+      unknown+="${unknown:+,}${database}"
+    else
+      info "Before the removal, each surviving node of ${database} gets the rows that it has missed"
+    fi
+  done
+  if [[ -n "${unknown}" ]]; then
+    die 78 "the surviving nodes of ${unknown//,/, } may hold different rows, and replication will not repair that" \
+      "start the nodes that do not answer, then run this script again. To go on regardless, add --accept-divergence ${unknown}"
+  fi
+}
+
+is_divergence_accepted() {
+  local database="$1"
+  is_listed "${database}" "${OPTIONS['--accept-divergence']:-}"
+}
+
+report_accepted_divergence() {
+  local database="$1"
+  local directory nodes losses difference
+  directory=$(get_database_directory "${database}")
+  nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
+  losses=$(jq -c '.losses // []' "${directory}/comparison.json")
+  difference=$(compare_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
+  if [[ -n "${difference}" ]]; then warn "database ${database}: ${difference}. You have accepted that"; fi
+}
+
+# The lost node's name is needed to tell which rows were its own, so this comes before the removal.
+converge_survivors() {
+  local database="$1"
+  local directory nodes findings losses recorded difference
+  directory=$(get_database_directory "${database}")
+  nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
+  # A node that is copied later would inherit a loss that nothing records for it.
+  if is_divergence_accepted "${database}" || jq -e 'length == 1' <<<"${nodes}" >/dev/null; then
+    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
+    forget_losses "${database}"
+    return
+  fi
+  losses=$(jq -c .losses "${directory}/comparison.json")
+  recorded=$(get_losses "${database}") || die_unreadable "${database}"
+  if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
+  # When: a surviving node has missed commits
+  difference=$(repair_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
+  if [[ -n "${difference}" ]]; then
+    die 78 "database ${database} has not been repaired: ${difference}" \
+      "run this script again, or see Repairing a node in databases.md. To go on regardless, add --accept-divergence ${database}"
+  fi
+}

@@ -1,9 +1,0 @@
-# Formats an array of rows, with one line for each thing that is left to do.
-[["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-  (.[] | (.problems + .unknowns + .notes) as $items
-    | [.id, if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
-      elif .needs_repair then "REPAIR" else "ok" end,
-      (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
-      ($items[1:][] | ["", "", "", "", "", .]))]
-| (transpose | map(map(length) | max + 2)) as $widths
-| .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add

@@ -1,0 +1,163 @@
+# Prints the final table of the databases, and fails if one is broken.
+
+# Prints the repair notes of a database: those in its file, and the new ones in its row.
+list_repairs() {
+  local row="$1"
+  local file
+  file="${DATA_DIR}/plan-recovery/repairs/$(jq -r .id <<<"${row}")"
+  {
+    if [[ -e "${file}" ]]; then cat -- "${file}"; fi
+    jq -r '.new_repairs[]?' <<<"${row}"
+  } | sort -u | awk -v file="${file}" '{ print }
+    END { if (NR) print "when you have dealt with that (see Repairing a node in databases.md), delete " file }'
+}
+
+# This is no part of get_database_row, whose verdict decides whether a node is opened. recover.sh finds its work in the
+# removal record, so it needs to be told of a rule that somebody has put back into the spec.
+add_closed_nodes() {
+  local database="$1" row="$2"
+  local file="${SCRATCH}/sampled-${database}.json" record closed command='bash recover.sh'
+  record=$(retry_once get_removal_record "${database}" "${file}") || return
+  closed=$(get_closed_nodes - "${file}" <<<"${record}") || return
+  if ! jq -e '.closed[0]' <<<"${record}" >/dev/null; then command+=" --database ${database}"; fi
+  jq -c --arg closed "${closed}" --arg command "${command}" \
+    '.problems += ($closed / "," | map("\(.) is closed to clients since it was copied: run \($command)"))' <<<"${row}"
+}
+
+# Prints the rows of the final table.
+build_database_report() {
+  local rows row database voters remote_notes follow_ups repairs unknown advice
+  rows=$(prove_databases)
+  if [[ -n "${rows}" ]]; then
+    voters=$(get_voters)
+    remote_notes=$(get_keys_below plan-recovery/repairs/)
+    rows=$({ get_keys_below plan-recovery/promotions/ && echo "${rows}"; } | jq_add_unfinished_promotions -nc)
+    while read -r row; do
+      database=$(jq -r .id <<<"${row}")
+      follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
+        || die_etcd_unreadable
+      row=$(jq -c '.id as $id | .new_repairs += [input | to_entries[] | select(.key | startswith("\($id)/")).value]' \
+        <<<"${row} ${remote_notes}")
+      row=$(add_closed_nodes "${database}" "${row}") || die_etcd_unreadable
+      repairs=$(list_repairs "${row}")
+      jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
+        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
+    done <<<"${rows}"
+  fi
+  has_marker from-backup || return 0
+  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
+  for database in ${unknown}; do
+    advice=$(describe_created_database "${database}")
+    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
+  done
+}
+
+# Prints each database that replicates as it should, with its nodes. Only then can its rows be compared.
+list_comparable_databases() {
+  jq -r 'select(.replicating and .problems + .unknowns == []) | "\(.id) \(.replicating | tojson)"' <<<"${DATABASE_ROWS}"
+}
+
+compare_databases() {
+  local databases database nodes result
+  databases=$(list_comparable_databases)
+  if [[ -z "${databases}" ]]; then return 0; fi
+  while read -r database nodes; do
+    result=$(compare_rows "${database}" "${nodes}" '[]' </dev/null)
+    add_comparison "${database}" "${result}"
+  done <<<"${databases}"
+}
+
+repair_databases() {
+  local databases database nodes result
+  databases=$(list_comparable_databases)
+  if [[ -z "${databases}" ]]; then return 0; fi
+  while read -r database nodes; do
+    result=$(repair_rows "${database}" "${nodes}" '[]' </dev/null)
+    add_comparison "${database}" "${result}"
+  done <<<"${databases}"
+}
+
+add_comparison() {
+  local database="$1" result="$2"
+  local description
+  description=$(jq_describe_comparison -c <<<"${result}")
+  DATABASE_ROWS=$(jq_add_comparison -c --arg database "${database}" --argjson result "${result}" \
+    --argjson description "${description}" <<<"${DATABASE_ROWS}")
+}
+
+# Succeeds if --apply would repair rows or write a repair note.
+has_pending_repairs() {
+  local notes
+  notes=$(list_new_repair_notes)
+  [[ -n "${notes}" ]] || jq -se 'any(.is_repairable)' <<<"${DATABASE_ROWS}" >/dev/null
+}
+
+# Prints the final table from DATABASE_ROWS.
+report_databases() {
+  local table line down database
+  if [[ -z "${DATABASE_ROWS}" ]]; then
+    advise 'The cluster has no databases'
+    add_to_summary 'Databases: none'
+    return 0
+  fi
+  if has_marker from-backup; then
+    down=$(jq -r 'select(.down).id' <<<"${DATABASE_ROWS}")
+    for database in ${down}; do print_deletion_commands "${database}"; done
+    DATABASE_ROWS=$(jq -c 'if .down then
+      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
+      else . end' <<<"${DATABASE_ROWS}")
+  fi
+  table=$(jq_format_database_table -sr <<<"${DATABASE_ROWS}")
+  while IFS= read -r line; do info "${line}"; done <<<"${table}"
+  line=$(jq_summarize_databases -sr <<<"${DATABASE_ROWS}")
+  add_to_summary "Databases: ${line}"
+}
+
+# A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.
+# Prints a database and a note for each such finding, unless it has been noted.
+list_new_repair_notes() {
+  local notes database note
+  notes=$(jq -r '"\(.id) \(.new_repairs[]?)"' <<<"${DATABASE_ROWS}")
+  if [[ -z "${notes}" ]]; then return 0; fi
+  while read -r database note; do
+    if ! grep -qsxF -- "${note}" "plan-recovery/repairs/${database}"; then echo "${database} ${note}"; fi
+  done <<<"${notes}"
+}
+
+save_repair_notes() {
+  local notes database note keys key
+  notes=$(list_new_repair_notes)
+  if [[ -z "${notes}" ]]; then return 0; fi
+  while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
+  # Notes from other hosts have now moved to the file, which the operator can delete.
+  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --rawfile saved <(printf '%s' "${notes}") \
+    'to_entries[] | select(.value | inside($saved)).key')
+  # Change: etcdctl del plan-recovery/repairs/<instance>
+  for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
+}
+
+require_healthy_databases() {
+  local broken unverified unfinished
+  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${broken}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
+      'follow the table above, then run this script again'
+  fi
+  unverified=$(jq -sr 'map(select(any(.unknowns[]?; .)).id) | join(",")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${unverified}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
+      "run this script again. If they cannot be queried from ${HOST}, check them yourself and add --skip-verification ${unverified}"
+  fi
+  unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${unfinished}" ]]; then advise "WARNING: the table above lists work that is left for ${unfinished}"; fi
+}
+
+verify_databases() {
+  DATABASE_ROWS=$(build_database_report)
+  # When: a database has several nodes
+  repair_databases
+  report_databases
+  # Rarely: rows may be missing
+  save_repair_notes
+  require_healthy_databases
+}

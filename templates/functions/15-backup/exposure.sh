@@ -1,0 +1,125 @@
+# What the loss of which hosts would cost. Hosts that are down already count as lost.
+
+# Prints the table, and records its figures for watch.sh.
+report_exposure() {
+  local rows line
+  rows=$(list_exposure)
+  jq -r '"\(.kind) \(.name) \(.readOnly.count) \(.lastCopy.count) \(.offHost) \(.age // "unknown")"' <<<"${rows}" \
+    | run write_file plan-recovery/exposure
+  jq_format_exposure -rs <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
+}
+
+# Prints a JSON object for each quorum and each database: kind, name, readOnly and lastCopy (each the smallest
+# loss that has this effect, as a count and in words), offHost (yes, no or unknown), and the age of the newest backup.
+list_exposure() {
+  local hosts down voters key
+  if ! hosts=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -nc 'input.hosts' 2>/dev/null); then
+    die 75 "the API at ${API_URL} does not list the hosts" 'run this script again'
+  fi
+  down=$(jq -c 'map(select(.status.state == "unreachable").id)' <<<"${hosts}")
+  voters=$(get_known_voters "${PEER_URL}" | jq -Rc 'split(",")')
+  describe_quorum 'etcd' | assess_losses "${down}" "${voters}"
+  assess_orchestrator_losses "${down}" "${hosts}"
+  for key in ${LIVE_KEYS}; do
+    if [[ "${key}" == /databases/* ]]; then describe_database "${key##*/}" | assess_losses "${down}" "${voters}"; fi
+  done
+}
+
+assess_losses() {
+  local down="$1" voters="$2"
+  jq_assess_losses -c --argjson down "${down}" --argjson voters "${voters}"
+}
+
+# Prints the row of a quorum. Its backup is the off-host copy of the archive.
+describe_quorum() {
+  local name="$1"
+  local copied now off_host='no' age='"none"'
+  if copied=$(sed -n 's/^time \([0-9]\+\)$/\1/p' plan-recovery/off-host-copy 2>/dev/null) && [[ -n "${copied}" ]]; then
+    now=$(date +%s)
+    off_host='yes' age=$((now - copied))
+  fi
+  printf '{"kind": "quorum", "name": "%s", "offHost": "%s", "age": %s}\n' "${name}" "${off_host}" "${age}"
+}
+
+# Prints the row of a database, with the hosts of each of its nodes.
+describe_database() {
+  local database="$1"
+  local entry repository age='none'
+  if ! entry=$(api_request 15 -f "${API_URL}/v1/databases/${database}" \
+    | jq -nce 'input | select(.spec.nodes)' 2>/dev/null); then
+    warn "database ${database} is missing from the table, because the API at ${API_URL} does not describe it"
+    return
+  fi
+  repository=$(find_off_host_repository "${entry}")
+  if [[ "${repository}" != 'no' ]]; then age=$(get_backup_age "${entry}" "${repository}"); fi
+  jq -c --arg off_host "${repository%% *}" --arg age "${age}" '{kind: "database", name: .id, offHost: $off_host,
+    age: ($age | tonumber? // $age), nodes: [.instances // [] | group_by(.node_name)[] | map(.host_id)]}' <<<"${entry}"
+}
+
+# Prints "yes NODE NUMBER" for a repository that outlives the database's hosts, preferably of a node that runs here;
+# otherwise "no", or "unknown" if only other hosts can see what kind of file system holds it.
+find_off_host_repository() {
+  local entry="$1"
+  local repositories hosts node number is_local place server result='no' has_seen_path=''
+  repositories=$(list_repositories "${entry}" | sort -s -k 3,3r)
+  hosts=$(jq -r '[.spec.nodes[].host_ids[]] | unique | join(" ")' <<<"${entry}")
+  while read -r node number is_local place; do
+    if [[ "${place}" == //* ]]; then
+      server=$(get_address_in "${place}")
+    elif [[ -z "${place}" ]] || is_listed "${place}" "${has_seen_path}"; then
+      continue
+    elif [[ "${is_local}" != 'true' ]] || ! is_responding "${place}"; then
+      result='unknown'
+      continue
+    elif ! server=$(get_file_server "${place}"); then
+      has_seen_path+=" ${place}"
+      continue
+    fi
+    if ! is_address_of_hosts "${server}" "${hosts}"; then
+      echo "yes ${node} ${number}"
+      return
+    fi
+  done <<<"${repositories}"
+  echo "${result}"
+}
+
+is_address_of_hosts() {
+  local address="$1" hosts="$2"
+  local host
+  for host in ${hosts}; do
+    if is_listed "${address}" "localhost 127.0.0.1 ${host} ${ADDRESSES_OF["${host}"]:-}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the age in seconds of a database's newest backup, or none, or unknown. pgBackRest itself is asked about a
+# node that runs here. For the other nodes, only the Control Plane's record of its backup tasks can be reached.
+get_backup_age() {
+  local entry="$1" repository="$2"
+  local database node number instance finished='' asked='' tasks now
+  read -r _ node number <<<"${repository}"
+  database=$(jq -r .id <<<"${entry}")
+  instance=$(jq -r --arg host "${HOST}" --arg node "${node}" \
+    '.instances[]? | select(.host_id == $host and .node_name == $node).id' <<<"${entry}")
+  if [[ -n "${instance}" ]]; then
+    # pgBackRest exits with 0 even if it cannot read the repository. Status 2 means that it has no backup.
+    if ! finished=$(get_repository_info "${instance}" "${number}" 2>/dev/null | jq -nr 'input[0]
+      | if .status.code | IN(0, 1, 2) then [.backup[]?.timestamp.stop] | max // "" else error end' 2>/dev/null); then
+      echo unknown
+      return
+    fi
+    asked="${node}"
+  fi
+  if [[ -z "${finished}" ]]; then
+    if ! tasks=$(api_request 15 -f "${API_URL}/v1/databases/${database}/tasks?sort_order=desc&limit=1000"); then
+      echo unknown
+      return
+    fi
+    finished=$(jq -r --arg asked "${database}-${asked}-" '[.tasks[]? | select(.type == "node_backup"
+      and .status == "completed" and (.instance_id // "" | startswith($asked) | not)).completed_at] | max // empty' \
+      <<<"${tasks}")
+    if [[ -n "${finished}" ]]; then finished=$(date -d "${finished}" +%s); fi
+  fi
+  now=$(date +%s)
+  if [[ -z "${finished}" ]]; then echo none; else echo "$((now - finished))"; fi
+}

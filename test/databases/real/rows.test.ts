@@ -1,0 +1,160 @@
+// @module-tag slow
+
+import { expect, test } from 'vitest';
+import { expectExit } from '../host.ts';
+import { hasSpock, startNodes } from './nodes.ts';
+
+const schema = `
+CREATE TABLE "Order Lines" (id int GENERATED ALWAYS AS IDENTITY, "Part No" text, note text UNIQUE, data bytea,
+  doubled int GENERATED ALWAYS AS (id * 2) STORED, PRIMARY KEY (id, "Part No"));
+CREATE TABLE events (id int PRIMARY KEY, at timestamptz) PARTITION BY RANGE (id);
+CREATE TABLE events_1 PARTITION OF events FOR VALUES FROM (0) TO (1000);
+CREATE TABLE log (line text)`;
+
+const line = (id: number, note: string) =>
+  `INSERT INTO "Order Lines" OVERRIDING SYSTEM VALUE VALUES (${id}, 'a, ''b''', ${note}, '\\x00ff');`;
+
+const showRows = `SELECT string_agg(t::text, ' ' ORDER BY t::text) FROM "Order Lines" t;
+  SELECT string_agg(t::text, ' ' ORDER BY t::text) FROM events t; SELECT string_agg(line, ' ' ORDER BY line) FROM log`;
+
+const loss = (node: string, origin: string, after: number, before: number) =>
+  JSON.stringify({ node, origin, after, before });
+
+/** n1 and n2 have survived n3. `receive` commits a transaction of n3 from a given second on some of them. */
+async function startSurvivors() {
+  const nodes = await startNodes('n1', 'n2', 'n3');
+  await nodes.replicate('n1', schema);
+  nodes.stop('n3');
+  nodes.describe('n1', 'n2');
+  nodes.cluster.database.spec.nodes.pop();
+  const receive = (receivers: readonly ('n1' | 'n2')[], second: number, statements: string) => {
+    for (const node of receivers) nodes.applyFrom('n3', node, second, statements);
+  };
+  const lose = (node: string, after: number, before: number) =>
+    nodes.cluster.etcd.set(`plan-recovery/losses/db1/${node}`, loss(node, 'n3', after, before));
+  return { ...nodes, receive, lose };
+}
+
+test('a survivor gets the inserts, updates and deletes that it has missed, and keeps what they replace', async () => {
+  const { sql, receive, lose, verify, call, cluster } = await startSurvivors();
+  receive(['n1', 'n2'], 1, `${line(1, "'x'")} ${line(2, "'y'")} INSERT INTO log VALUES ('a')`);
+  receive(['n1'], 2, `DELETE FROM "Order Lines" WHERE id = 1; ${line(3, "'x'")}`);
+  receive(['n1'], 3, `UPDATE "Order Lines" SET note = E'line\\n\\\\ $$ :''z'''  WHERE id = 2`);
+  receive(['n1'], 4, `${line(4, 'NULL')} INSERT INTO events VALUES (1, now())`);
+  receive(['n1'], 5, "INSERT INTO log VALUES ('a'), ('b')");
+  lose('n2', 1, 5);
+  const rows = sql('n1', showRows);
+
+  const dryRun = 'DATABASE_ROWS=$(build_database_report); compare_databases; report_databases';
+  expectExit(await call('verify', dryRun), 0, /REPAIR .* differ in 7 rows .*: run bash recover/u);
+  expect(sql('n2', 'SELECT count(*) FROM log')).toBe('1');
+
+  expectExit(await verify(), 0, 'on n2 (5 inserts, 1 update, 1 delete)', /db1 +ok/u);
+  expect([sql('n1', showRows), sql('n2', showRows)]).toEqual([rows, rows]);
+  expect(sql('n2', "SELECT old_row->>'note' FROM plan_recovery.replaced_rows ORDER BY 1")).toBe(
+    'x\ny',
+  );
+  expect(
+    sql('n2', 'SELECT extract(epoch FROM pg_xact_commit_timestamp(xmin))::int FROM events_1'),
+  ).toBe('4');
+  expect(sql('n2', "SELECT pg_replication_origin_oid('plan_recovery')")).toBe('');
+  expect([...cluster.etcd.keys()].join()).not.toContain('losses');
+}, 240_000);
+
+test('a row that is deleted while it is being copied does not come back', async () => {
+  const { sql, receive, lose, verify, connectTo } = await startSurvivors();
+  receive(['n1'], 3, 'INSERT INTO events VALUES (1)');
+  lose('n2', 2, 5);
+  // The delete reaches n2 just before the row does, where it finds nothing.
+  sql(
+    'n2',
+    `SET spock.enable_ddl_replication = off; CREATE EXTENSION dblink SCHEMA public;
+    CREATE FUNCTION public.overtake() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+      PERFORM public.dblink_exec('${connectTo('n1')}', 'DELETE FROM public.events'); PERFORM pg_sleep(2); RETURN NEW;
+    END $$;
+    CREATE TRIGGER overtake BEFORE INSERT ON events_1 FOR EACH ROW EXECUTE FUNCTION overtake();
+    ALTER TABLE events_1 ENABLE ALWAYS TRIGGER overtake`,
+  );
+  expectExit(await verify(), 0, 'on n2 (1 insert, 1 delete)', /db1 +ok/u);
+}, 240_000);
+
+test('a difference that no loss explains is reported and left alone, until somebody repairs it', async () => {
+  const { sql, receive, lose, verify } = await startSurvivors();
+  receive(['n1'], 1, line(1, "'old drift'"));
+  receive(['n2'], 9, line(2, "'later than the loss'"));
+  // Each node may purge a table without a key for itself.
+  receive(['n2'], 1, "INSERT INTO log VALUES ('purged')");
+  lose('n2', 2, 5);
+  expectExit(
+    await verify(),
+    0,
+    /REPAIR .* differ in 2 rows of public."Order Lines": see Repairing/u,
+  );
+  expect(sql('n2', 'SELECT id FROM "Order Lines"; TABLE log')).toBe('2\npurged');
+
+  receive(['n2'], 1, line(1, "'old drift'"));
+  receive(['n1'], 9, line(2, "'later than the loss'"));
+  expectExit(await verify(), 0, /db1 +ok/u);
+}, 240_000);
+
+test('a row that cannot be repaired is named with the reason, and its loss is kept', async () => {
+  const { sql, receive, lose, verify, cluster } = await startSurvivors();
+  receive(['n1'], 3, line(1, "'private'"));
+  receive(['n1'], 4, 'INSERT INTO events VALUES (1)');
+  receive(['n2'], 9, line(2, "'private'"));
+  lose('n2', 2, 5);
+  const result = await verify();
+  expectExit(result, 0, /REPAIR .*violates unique constraint .* on n2/u);
+  expect(result.output).not.toContain('private');
+  expect(sql('n2', 'SELECT count(*) FROM events')).toBe('1');
+  expect(cluster.etcd.has('plan-recovery/losses/db1/n2')).toBe(true);
+}, 240_000);
+
+test('rows that were applied twice are deleted, but not those that only look alike', async () => {
+  const { sql, receive, verify } = await startSurvivors();
+  for (const receivers of [['n1', 'n2'], ['n2']] as const) {
+    receive(receivers, 1, "INSERT INTO log VALUES ('a'), ('a')");
+    receive(receivers, 2, "INSERT INTO log VALUES ('a'), ('b')");
+  }
+  expectExit(await verify(), 0, 'on n2 (4 deletes)', /db1 +ok/u);
+  expect(sql('n2', "SELECT string_agg(line, '' ORDER BY line) FROM log")).toBe('aaab');
+}, 240_000);
+
+test('a new copy loses the rows that it has more often than the others, and gets an update that it has ignored', async () => {
+  const { sql, replicate, rebuild, applyFrom, call } = await startNodes('n1', 'n2', 'n3');
+  // Spock cannot copy a generated column.
+  await replicate(
+    'n3',
+    `${schema.replace(/doubled.*STORED,/u, '')}; INSERT INTO log VALUES ('a'), ('b'); ${line(1, "'old'")}`,
+  );
+  await rebuild('n2');
+  applyFrom('n3', 'n2', 1, "INSERT INTO log VALUES ('a')");
+  for (const node of ['n1', 'n3'] as const)
+    applyFrom('n2', node, 2, `UPDATE "Order Lines" SET note = 'new'`);
+  // n3 has lacked this row all along, which is no reason for the copy to lose it.
+  for (const node of ['n1', 'n2'] as const)
+    applyFrom('n3', node, 3, 'INSERT INTO events VALUES (1)');
+  const repair = await call('re-add-host-1', 'complete_node db1 n2; repair_copies db1 n2');
+  expectExit(repair, 0, 'on n2 (1 update, 1 delete)');
+  expect(sql('n2', showRows)).toBe(sql('n1', showRows));
+}, 240_000);
+
+test.runIf(hasSpock)(
+  'under load, a subscriber also gets the transactions that it has discarded for lack of a row',
+  async () => {
+    const { sql, receive, lose, verify, startLoad, replicate } = await startSurvivors();
+    receive(['n1'], 3, 'INSERT INTO events SELECT generate_series(1, 5)');
+    lose('n2', 2, 5);
+    const load = (id: number) => `BEGIN; UPDATE events SET at = now() WHERE id = ${id};
+      INSERT INTO log VALUES ('same'); DELETE FROM "Order Lines" WHERE "Part No" = '${id}';
+      INSERT INTO "Order Lines" ("Part No") VALUES ('${id}'); COMMIT;`;
+    const stops = [startLoad('n1', load(1)), startLoad('n2', load(99))];
+    const result = await verify();
+    await Promise.all(stops.map((stop) => stop()));
+    expectExit(result, 0, 'Repaired the rows', /db1 +ok/u);
+    for (const node of ['n1', 'n2'] as const) await replicate(node, 'SELECT 1');
+    expect(Number(sql('n2', 'SELECT count(*) FROM spock.exception_log'))).toBeGreaterThan(0);
+    expect(sql('n2', showRows)).toBe(sql('n1', showRows));
+  },
+  240_000,
+);
