@@ -28,7 +28,7 @@
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
-#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  @run_comparison:12
+#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a database has several nodes]  @run_comparison:12
 #   restart_hosts:
 #       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its gate)  @restart_hosts:13
 #   close_recovery:
@@ -141,6 +141,7 @@ preflight() {
   if has_marker "${SELF##*/}.done" && ! is_corrected_inventory_pending; then
     verify_cluster
     DATABASE_ROWS=$(build_database_report)
+    # When: a database has several nodes
     compare_databases
     if has_pending_repairs; then
       if is_dry_run; then report_databases; fi

@@ -207,7 +207,7 @@ finish_recovery() {
   restore_stale_backup
   assert_output --partial 'To promote without it: bash recover.sh --promote app'
   recover host-1 --status
-  assert_output --partial 'these nodes still have no primary: app:n1'
+  assert_output --partial 'Without a primary: app:n1'
   refute_output --partial 'Next: if-needed/promote'
   refused_with 64 '--promote names ap,' "${three}/if-needed/promote-on-host-1.sh" --promote ap
   allowed "${three}/if-needed/promote-on-host-1.sh" --promote app

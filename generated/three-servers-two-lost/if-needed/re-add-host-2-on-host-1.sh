@@ -3123,7 +3123,7 @@ stop any application or connection pooler that runs there"
 build_addition_request() {
   local hosts="$1" record_file="$2"
   jq_add_hosts -c --arg hosts "${hosts}" --slurpfile record "${record_file}" \
-    --arg chosen "${OPTIONS['--source-node']:-}"
+    --arg chosen "${OPTIONS['--source-node']:-}" --arg here "${HOST}"
 }
 
 require_source_node() {
@@ -3765,7 +3765,7 @@ jq_add_hosts() {
           map(if key == ($item | key) then .host_ids |= . + ([$host] - .) else . end)
         else . + [$item | .host_ids = [$host]] end);
 
-    [.spec.nodes[].name] as $existing
+    [.spec.nodes[].name] as $existing | [select(all(.spec.nodes[].host_ids[]; . != $here)) | $here] as $preferred
     | [$hosts / "," | .[] | {host: .} + $record[0].hosts[.]] as $entries
     | reduce $entries[] as {$host, $nodes, $services} (.;
       .spec.nodes |= add_host($host; $nodes; .name) | .spec.services |= add_host($host; $services; .service_id))
@@ -3774,7 +3774,10 @@ jq_add_hosts() {
     | ([$entries[].source_node | select(. == null or IN($existing[]))] | unique) as $recorded
     | (if $chosen != "" then $chosen elif $existing[1] == null then $existing[0]
       elif $recorded[1] == null then $recorded[0] else null end) as $source
-    | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config))
+    | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config)
+      # The first host becomes the primary, as before. But queries are slow unless some instance is $here.
+      | .name as $name | ($preferred + first($entries[].nodes[]? | select(.name == $name).host_ids)) as $order
+      | .host_ids |= sort_by(. as $host | $order | index([$host])))
     # A new node would inherit this setting and start from an old backup.
     | if $new != [] then del(.spec.restore_config) else . end
     | reduce ($entries[].services[]? | select(.database_connection.target_nodes)) as $service (.;

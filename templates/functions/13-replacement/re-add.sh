@@ -147,7 +147,7 @@ stop any application or connection pooler that runs there"
 build_addition_request() {
   local hosts="$1" record_file="$2"
   jq_add_hosts -c --arg hosts "${hosts}" --slurpfile record "${record_file}" \
-    --arg chosen "${OPTIONS['--source-node']:-}"
+    --arg chosen "${OPTIONS['--source-node']:-}" --arg here "${HOST}"
 }
 
 require_source_node() {
