@@ -343,12 +343,13 @@ test('adds nothing while the host, or another host of the database, is down', as
   expect(cluster.changes).toEqual([]);
 });
 
-test('does not rebuild the recovery host from survivors that differ, or from unreadable state', async () => {
+test('does not rebuild the recovery host from survivors that still differ, or from unreadable state', async () => {
   const { cluster, run, loseInstanceData } = await startHost();
   const rebuild = () => run('re-add-host-1', '--apply', '--writes-paused');
   loseInstanceData();
   cluster.progress = { n2: { n1: 5 }, n3: { n1: 4 } };
-  expectExit(await rebuild(), 78, '--accept-divergence db1');
+  cluster.rows.repaired = { differing: { 'public.t': 1 } };
+  expectExit(await rebuild(), 75, 'differ in 1 row of', '--accept-divergence db1');
   cluster.failingCommand = '/resource_state/db1';
   expectExit(await rebuild(), 75, 'could not read what etcd stores');
   expect(cluster.changes).toEqual([]);

@@ -2226,16 +2226,28 @@ sql_connect_nodes() {
     CREATE FUNCTION pg_temp.receive(text) RETURNS SETOF record STRICT LANGUAGE c AS 'dblink', 'dblink_get_result';
     CREATE FUNCTION pg_temp.execute(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_exec';
 
+    -- The Control Plane keeps only the addresses current that a subscription uses. So this node borrows the certificates
+    -- of one, and connects locally.
     CREATE TEMP TABLE nodes AS
-    SELECT name, node_id AS id,
-      (SELECT if_dsn FROM spock.node_interface WHERE if_nodeid = node_id ORDER BY if_name <> node_name LIMIT 1) AS dsn
-    FROM jsonb_array_elements_text(:'nodes') AS names (name) LEFT JOIN spock.node ON node_name = name;
+    WITH providers AS (
+      SELECT sub_origin, if_dsn FROM spock.subscription JOIN spock.node_interface ON if_id = sub_origin_if)
+    SELECT name, node_id AS id, CASE WHEN node_id = (SELECT node_id FROM spock.local_node)
+      THEN (SELECT min(if_dsn) FROM providers) || format(' host=%s port=%s', local_host, current_setting('port'))
+      ELSE (SELECT min(if_dsn) FROM providers WHERE sub_origin = node_id) END AS dsn
+    FROM jsonb_array_elements_text(:'nodes') AS names (name) LEFT JOIN spock.node ON node_name = name,
+      CAST(CASE WHEN inet_server_addr() IS NULL THEN current_setting('unix_socket_directories') ELSE 'localhost' END
+        AS text) AS local_host;
 
-    DO $$ DECLARE node record;
+    DO $$ DECLARE node record; reason text;
     BEGIN
       FOR node IN TABLE nodes LOOP
-        IF node.dsn IS NULL THEN RAISE 'Spock has no connection to node %', node.name; END IF;
-        PERFORM pg_temp.connect(node.name, node.dsn || ' tcp_user_timeout=10000 keepalives_idle=10 keepalives_interval=3');
+        IF node.dsn IS NULL THEN RAISE 'there is no subscription to node %', node.name; END IF;
+        BEGIN
+          PERFORM pg_temp.connect(node.name, node.dsn || ' tcp_user_timeout=10000 keepalives_idle=10');
+        EXCEPTION WHEN connection_exception THEN
+          GET STACKED DIAGNOSTICS reason = PG_EXCEPTION_DETAIL;
+          RAISE 'could not connect to node %: %', node.name, reason;
+        END;
         -- Every node has to write a value as the same text.
         PERFORM pg_temp.execute(node.name, $sql$
           SET search_path = pg_catalog; SET standard_conforming_strings = on; SET bytea_output = hex;

@@ -90,7 +90,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
     sql(node, 'CREATE DATABASE app', 'postgres');
     const standInNodes = nodes.map(
       (each) => `INSERT INTO node VALUES (${nodeIdOf(each)}, '${each}');
-        INSERT INTO node_interface VALUES ('${each}', ${nodeIdOf(each)}, '${addressOf(each)} application_name=node');`,
+        INSERT INTO node_interface VALUES (${nodeIdOf(each)}, '${addressOf(each)} application_name=node');`,
     );
     sql(
       node,
@@ -244,7 +244,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
     const query = args.at(-1) ?? '';
     try {
       const answer = run('psql', ['-XAt', connectTo(instance ?? '', database), '-c', query]);
-      if (!hasSpock && query.includes('sync_event')) deliver(instance as Instance, answer);
+      if (!hasSpock && query.includes('sync_event() -')) deliver(instance as Instance, answer);
       return answer;
     } catch (error) {
       if (running.has(instance as Instance))
