@@ -149,7 +149,7 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" GUIDED="${GUIDED:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_GUIDED="${PLAN_GUIDED:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -509,7 +509,7 @@ warn() {
 }
 
 # Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
-is_guided() { [[ -n "${GUIDED:-}" ]]; }
+is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
   local text="$1"
@@ -2372,8 +2372,8 @@ sql_connect_nodes() {
     CREATE FUNCTION pg_temp.receive(text) RETURNS SETOF record STRICT LANGUAGE c AS 'dblink', 'dblink_get_result';
     CREATE FUNCTION pg_temp.execute(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_exec';
 
-    -- The Control Plane keeps only the addresses current that a subscription uses. So this node borrows the certificates
-    -- of one, and connects locally.
+    -- The Control Plane updates only the addresses that a subscription uses. So this node borrows the certificates of
+    -- one, and connects locally.
     CREATE TEMP TABLE nodes AS
     WITH providers AS (
       SELECT sub_origin, if_dsn FROM spock.subscription JOIN spock.node_interface ON if_id = sub_origin_if)
@@ -2569,8 +2569,8 @@ sql_find_differences() {
         (t.size / 100 + 1)::int, t.has_updates, pg_temp.list_values(t.keys), pg_temp.list_values(t.others), t.filter,
         t.name, t.has_key, current_setting('plan.cutoff')) $$;
 
-    -- Reads the rows that meet a condition, and returns the keys on which the nodes differ. Identical rows are numbered.
-    -- Those that a node has applied twice, or that another has missed, come last.
+    -- Reads the rows that meet a condition, and returns the keys on which the nodes differ. Identical rows are
+    -- numbered. Those that a node has applied twice, or that another has missed, come last.
     CREATE FUNCTION pg_temp.read_rows(t tables, number int, condition text) RETURNS text[] LANGUAGE sql AS $$
       WITH rows AS (
         SELECT node, line.*, CASE roident WHEN 0 THEN id ELSE roident END AS origin_id,

@@ -35,7 +35,7 @@ warn() {
 }
 
 # Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
-is_guided() { [[ -n "${GUIDED:-}" ]]; }
+is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
   local text="$1"

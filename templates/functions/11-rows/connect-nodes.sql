@@ -13,8 +13,8 @@ CREATE FUNCTION pg_temp.send(text, text) RETURNS int STRICT LANGUAGE c AS 'dblin
 CREATE FUNCTION pg_temp.receive(text) RETURNS SETOF record STRICT LANGUAGE c AS 'dblink', 'dblink_get_result';
 CREATE FUNCTION pg_temp.execute(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_exec';
 
--- The Control Plane keeps only the addresses current that a subscription uses. So this node borrows the certificates
--- of one, and connects locally.
+-- The Control Plane updates only the addresses that a subscription uses. So this node borrows the certificates of
+-- one, and connects locally.
 CREATE TEMP TABLE nodes AS
 WITH providers AS (
   SELECT sub_origin, if_dsn FROM spock.subscription JOIN spock.node_interface ON if_id = sub_origin_if)

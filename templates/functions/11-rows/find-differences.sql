@@ -27,8 +27,8 @@ CREATE FUNCTION pg_temp.select_rows(t tables) RETURNS text LANGUAGE sql AS $$
     (t.size / 100 + 1)::int, t.has_updates, pg_temp.list_values(t.keys), pg_temp.list_values(t.others), t.filter,
     t.name, t.has_key, current_setting('plan.cutoff')) $$;
 
--- Reads the rows that meet a condition, and returns the keys on which the nodes differ. Identical rows are numbered.
--- Those that a node has applied twice, or that another has missed, come last.
+-- Reads the rows that meet a condition, and returns the keys on which the nodes differ. Identical rows are
+-- numbered. Those that a node has applied twice, or that another has missed, come last.
 CREATE FUNCTION pg_temp.read_rows(t tables, number int, condition text) RETURNS text[] LANGUAGE sql AS $$
   WITH rows AS (
     SELECT node, line.*, CASE roident WHEN 0 THEN id ELSE roident END AS origin_id,

@@ -129,7 +129,7 @@ test('a script has a heading for each subject and file that it reaches, and for 
   const numbers = text.match(/(?<=^# ==== )\d+/gmu)?.map(Number) ?? [];
   expect(numbers).toEqual([...new Set(numbers)].sort((a, b) => a - b));
   expect(text).toMatch(/^# ==== 1\. Base =+\n# Messages, .*\n(?:#.*\n)*# Sets: .*LAST_STATE/mu);
-  expect(text).toMatch(/^# ==== 11\. Promotion =+\n(?:#.*\n)*# State in plan-recovery.*holds/mu);
+  expect(text).toMatch(/^# ==== 12\. Promotion =+\n(?:#.*\n)*# State in plan-recovery.*holds/mu);
   expect(text).toMatch(/^# == new-addresses\.sh\n# A host may have another IP address/mu);
   expect(text).not.toMatch(/^# ==== \d+\. Backup/mu);
 });

@@ -68,7 +68,7 @@ async function takeStep(incident: Incident, { host, command }: Step): Promise<Co
 
 /** Returns null if the output suggests nothing but the same command. */
 async function readAdvice(
-  { cluster, commands }: Incident,
+  { cluster, commands, type }: Incident,
   step: Step,
   { output }: Command,
   { isImpatient = false }: Habits,
@@ -83,6 +83,12 @@ async function readAdvice(
     if (!output.includes(`To join the Swarm, ${host} needs`)) return { host, command };
     await handOverToken(cluster, step.host, host, 'manager');
     return { host, command: `${command} --swarm-token-file ${tokenFile}` };
+  }
+
+  // The operator has restarted Docker by now.
+  if (output.includes('If that does not help: docker swarm leave --force')) {
+    await type(step.host, 'docker swarm leave --force');
+    return step;
   }
 
   const absent = /ERROR: (\S+) has not rejoined/u.exec(output)?.[1];
