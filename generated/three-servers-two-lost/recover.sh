@@ -719,8 +719,9 @@ print_summary() {
   if [[ -z "${REGISTERED_HOSTS:-}" ]]; then return; fi
   cluster=$(sed -n 's/^Cluster: //p' /dev/fd/8 | tail -n 1)
   databases=$(sed -n 's/^Databases: //p' /dev/fd/8 | tail -n 1)
+  if [[ -z "${databases}" ]]; then databases=$(describe_unverified_databases); fi
   info "Cluster: the API is up${cluster:+; ${cluster}}"
-  info "Databases: ${databases:-$(describe_unverified_databases)}"
+  info "Databases: ${databases}"
 }
 
 describe_unverified_databases() {

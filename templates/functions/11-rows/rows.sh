@@ -71,7 +71,7 @@ report_comparison_progress() {
 # Reads a result, and prints one of the sentences of jq_describe_comparison, or nothing.
 describe_comparison() {
   local part="$1"
-  jq_describe_comparison | jq -r --arg part "${part}" '.[$part] // empty'
+  jq_describe_comparison -c | jq -r --arg part "${part}" '.[$part] // empty'
 }
 
 # The evidence for a loss does not last, so it waits in etcd until all nodes can be compared.

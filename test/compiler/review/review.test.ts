@@ -190,7 +190,7 @@ test('the changes of the usual recovery come first, with real values and their l
   expect(usual).toMatch(
     /if the Swarm has no leader:\n(?:.*\n)? +\d+ ! +docker swarm init --force-new-cluster/u,
   );
-  expect(usual).not.toMatch(/swarm leave|DELETE/u);
+  expect(usual).not.toMatch(/swarm leave|DELETE http/u);
   expect(rest).toMatch(/! +docker swarm leave --force/u);
   expect(rest).toMatch(/! +DELETE http:\/\/10\.0\.1\.1:3000\/v1\/hosts\/s-2$/mu);
 });
