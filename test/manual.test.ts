@@ -88,6 +88,32 @@ describe.each(['before-the-incident', 'systemd'])('the bundle %s', async (exampl
   });
 });
 
+test('the sample incident shows only words that the scripts print', async () => {
+  const scripts = (await bundleOf('before-the-incident')).filter(({ path }) =>
+    path.endsWith('.sh'),
+  );
+  const code = [
+    ...new Set(scripts.flatMap(({ text }) => text.replaceAll('\\\n', '').split('\n'))),
+  ].join('\n');
+  const { text } = read('templates/manual/sample-incident.md');
+  const messages = [...text.matchAll(/^\d\d:\d\d:\d\d +(.*)/gmu)].map(
+    ([, message = '']) => message,
+  );
+  // Names, numbers and paths vary, and punctuation joins the parts of a message.
+  const phrases = messages.flatMap((message) =>
+    message.split(/\S*(?:[\d/_]|\.\w)\S*|[,.:;()] ?| {2,}/u),
+  );
+  // A phrase may be put together from two texts, such as a wait and its subject.
+  const isPrinted = (phrase: string) =>
+    [...`${phrase} `.matchAll(/ /gu)].some(
+      ({ index }) =>
+        code.includes(phrase.slice(0, index)) && code.includes(phrase.slice(index + 1)),
+    );
+  const unknown = phrases.filter((phrase) => !isPrinted(phrase.trim()));
+  expect(messages.length).toBeGreaterThan(50);
+  expect(unknown).toEqual([]);
+});
+
 test('plan accepts every option that the manual shows with a command', () => {
   const unknown = createProgram().commands.flatMap((command) => {
     const usage = new RegExp(`\\bplan ${command.name()} [^\`#\\n]*`, 'gu');
