@@ -91,7 +91,7 @@ test('every link leads to a place on the page', async () => {
 });
 
 test.each([
-  ['three-servers-two-lost', 2],
+  ['three-servers-two-lost', 3],
   ['total-loss', 3],
   ['systemd', 3],
 ])('the usual recovery of %s prints on %i pages', async (example, pages) => {

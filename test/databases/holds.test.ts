@@ -46,7 +46,7 @@ test.each([
 
 test('a paused node names its remedy', async () => {
   const verdict = await assess({ pause: true });
-  const options = ['-r', '--arg', 'recovery_host', 'host-b'];
+  const options = ['-r', '--arg', 'host', 'host-b', '--arg', 'recovery_host', 'host-b'];
   expect(await jq('12-promotion/describe-hold', options, verdict).text()).toContain(
     'patronictl resume',
   );
